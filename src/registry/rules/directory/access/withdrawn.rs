@@ -17,7 +17,8 @@ use torrens_zone::case::canonical;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
-/// The kind of a record, and a short digest. It authorizes nothing: a collision causes a needless refusal, or a wrong date in a report.
+/// The kind of a record, and a short digest. It authorizes nothing: a collision causes a needless refusal, or a
+/// wrong date in a report.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct GrantTag(#[serde(with = "hex_in_json")] [u8; 8]);
 
