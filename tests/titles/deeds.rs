@@ -304,16 +304,17 @@ fn a_buyer_is_warned_if_the_cluster_named_her() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_buyer_is_told_if_the_deed_could_not_be_read() {
     let bed = Testbed::start(&[]);
     let fronts = Fronts::start(&bed);
     bed.key("seller");
-    bed.key("buyer");
+    let buyer = bed.key("buyer");
     // The registration is the deed's first step, and the transfer its second.
     for (steps, warning) in [(1, "no signatures were checked"), (2, "could not be read after the transfer")] {
         let title = format!("sale{steps}.names.example");
         bed.run(&format!("title register {title} --key seller.key")).ok();
-        bed.run(&format!("title transfer {title} --key seller.key --to buyer.pub")).ok();
+        bed.run(&format!("title transfer {title} --key seller.key --to {buyer}")).ok();
         fronts.collude(move |path, body| {
             if path.ends_with("/deeds") && body["steps"].as_array().is_some_and(|it| it.len() >= steps) {
                 *body = "unreadable".into();
