@@ -306,6 +306,7 @@ fn an_idle_cluster_survives_two_disk_replacements_and_then_a_crash() {
     }
     // Clients refuse what is older than they saw.
     fs::remove_dir_all(bed.bed.folder.path().join("torrens")).unwrap();
+    // Released clients recognize a lost database by this phrase.
     let waiting = |bed: &Bed| -> Vec<u16> {
         (0..4).filter(|&replica| bed.readiness(replica).1.contains("--skip-startup-check")).collect()
     };

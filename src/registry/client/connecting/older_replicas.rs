@@ -29,7 +29,7 @@ const COMMANDS: [(&str, &str); 4] = [
     ("root request DIR --new-root", "add-root"),
 ];
 
-/// Replicas append this to a reason only because released clients classify by it.
+/// Replicas include this in a reason only because released clients classify by it.
 pub(crate) const ROLLBACK_MARKER: &str = ", which replaces --skip-startup-check";
 
 /// Classifies a replica's reason for not being ready.

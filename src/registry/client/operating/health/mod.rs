@@ -173,7 +173,7 @@ pub(crate) fn listed(replicas: ReplicaSet) -> String {
 
 /// Reduces untrusted text to one line of printable ASCII.
 fn sanitized(text: &str) -> String {
-    let text = text.strip_suffix(ROLLBACK_MARKER).unwrap_or(text);
+    let text = text.replace(ROLLBACK_MARKER, "");
     text.chars().take(MAX_MESSAGE_SHOWN).map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect()
 }
 

@@ -23,7 +23,7 @@ pub(crate) fn explain(absence: Absence, wait: Option<StartupWait>, configuration
     if absence == Absence::Asking && wait.has_lost_blocks {
         format!(
             "this replica's disk was lost or rolled back, so it needs a quorum of members that kept their data. If too few \
-             did, run `torrens operator recover`. Waiting for {peers}"
+             did, run `torrens operator recover`, which replaces --skip-startup-check. Waiting for {peers}"
         )
     } else {
         format!("{absence}. Waiting for {peers}")
