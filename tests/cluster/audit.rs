@@ -124,6 +124,7 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
     let (mut steps, mut bed) = (Steps::new(), with_title());
     issue(&bed);
     set(&bed, "alice", "*.any 60 A 192.0.2.2");
+    bed.run("title register sold.names.example --key alice.key").ok();
     bed.run(&format!("title prove {NAME} --out first.receipt")).ok();
     let given = format!("--name www.{NAME} --name x.any.{NAME} --name nobody.names.example --certificate genuine.pem");
     let first = audit(&bed, &format!("--dir audit {given} --receipt first.receipt"), 0);
@@ -156,7 +157,14 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
     write_until(0);
     bed.run("audit --once --dir audit").wrong("another process is using");
     let bob = bed.key("bob");
-    bed.run("title register bob.names.example --key alice.key").ok();
+    bed.run("title register bob.names.example --key bob.key").ok();
+    // The refresh makes a checkpoint, so these changes of keys fall into the absent auditor's gap.
+    bed.run(&format!("title transfer {NAME} --key alice.key --to {bob}")).ok();
+    bed.key("spare");
+    bed.run(&format!("title protect {NAME} --key alice.key --recovery spare.key")).ok();
+    // The cluster supplies the buyer's key here, so no chain leads to it.
+    bed.run("title transfer sold.names.example --key alice.key --to bob.names.example. --yes").ok();
+    bed.run("title accept sold.names.example --key bob.key").ok();
     bed.pass("refresh", &[]);
     write_until(1);
     assert!(auditor.stop().success());
@@ -170,9 +178,6 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
     assert_eq!(plan_from(&bed, &restarted["last_good"]["directory"], "restarted"), restarted["last_good"]["root"]);
 
     steps.next("the blocks are gone, and one operator closes the log");
-    bed.run(&format!("title transfer {NAME} --key alice.key --to {bob}")).ok();
-    bed.key("spare");
-    bed.run(&format!("title protect {NAME} --key alice.key --recovery spare.key")).ok();
     // A replica that lags could not fetch the pruned blocks.
     bed.await_execution(0..4);
     bed.stop();
@@ -195,10 +200,8 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
     assert_eq!(audit(&bed, "--dir later --receipt first.receipt", 6)["unchecked_receipts"][0], "first.receipt");
     let absent = audit(&bed, "--dir absent", 6);
     assert_eq!(absent["gaps"][0]["from_height"], first["last_good"]["height"]);
-    assert!(
-        absent["gaps"][0]["changed_titles"] == 1 && absent["gaps"][0]["unsigned_names"] == Value::Array(vec![]),
-        "{absent}"
-    );
+    assert_eq!(absent["gaps"][0]["changed_titles"], 2, "{absent}");
+    assert_eq!(absent["gaps"][0]["unsigned_names"], Value::from(["sold.names.example."]), "{absent}");
     assert_eq!(plan_from(&bed, &absent["gaps"][0]["state_before"], "before"), first["last_good"]["root"]);
     let again = bed.run("audit --once --dir absent").ok();
     assert!(
