@@ -244,6 +244,8 @@ class Scenario(Site):
         host.run(f"{self.command} --yes")
         contains(host.output("cat /etc/resolv.conf"), "search office\n", "ndots:4")
         self.check_dns()
+        # The timer's first update may still be running, and would write the cluster file again.
+        host.run("systemctl stop torrens-trust.timer torrens-trust")
         host.run(f"mv {DIRECTORY}/cluster.toml /srv; ip address add 10.79.0.2/24 dev vpn0; ip link set vpn0 up")
         for server, answer in ((VPN_SERVER, FROM_VPN), (CLIENT.address, UPSTREAM.records[0])):
             host.write("/etc/resolv.conf.before-torrens", original.replace(CLIENT.address, server))
