@@ -7,8 +7,8 @@
 #
 # Check:
 #   make check           run rustfmt, clippy and the fast unit tests
-#   make test            run the unit tests, and tests with real clients for each subject (options: FILTER=REGEX)
-#   make test-all        also run the simulated clusters, the other integration tests and the doctests (options: FILTER=REGEX)
+#   make test            run most unit tests, and tests with real clients for each subject (options: FILTER=REGEX)
+#   make test-all        also run the simulated clusters, the other unit and integration tests, and the doctests (options: FILTER=REGEX)
 #   make lint            run rustfmt and clippy
 #   make lint-api        check that each new stable Rust item is listed (options: WRITE=1 replaces the list)
 #   make lint-release    run clippy on the release build, and check the uses of key shares

@@ -31,6 +31,15 @@ SELECTIONS: dict[str, tuple[str, ...]] = {
     "access_model": (),
     "fuzz_sample": (),
 }
+# The slowest randomized unit tests. CI runs them, and `make test` omits them to stay short.
+SLOW_UNIT_TESTS: dict[str, tuple[str, ...]] = {
+    "torrens_ceremony": ("tests::a_member_that_restarts_at_any_step_",),
+    "torrens_machine": ("requests::kind::tests::every_version_",),
+    "torrens_order": ("restore_model::",),
+    "torrens_registry": ("directory::tests::protection::model::", "signing::keyring::tests::model::"),
+    "torrens_threshold": ("ecdsa::tests::pipelining::", "ecdsa::tests::workers::", "tests::retries::"),
+    "torrens_zone": ("signed::tree::tests::the_tree_behaves_",),
+}
 # Debian has no Terraform; tests/agent/updates.rs explains how to run that test.
 MANUAL = "terraform_"
 # Unit tests share their fixtures within a process.
@@ -70,6 +79,8 @@ def build(options: Sequence[str]) -> list[Executable]:
 
 def suite_of(executable: Executable, test: str) -> str:
     """The smallest suite that has the test."""
+    if test.startswith(SLOW_UNIT_TESTS.get(executable.name, ())):
+        return "rest"
     if test.startswith(SELECTIONS.get(executable.name, "")):
         return "core"
     return "rest" if executable.name != "main" or test.startswith(CONTRACTS) else "all"
@@ -78,7 +89,8 @@ def suite_of(executable: Executable, test: str) -> str:
 def select(executable: Executable, suite: str, pattern: str) -> Iterator[Batch]:
     long = executable.tests("--ignored")
     tests = [test for test in executable.tests() if test not in long]
-    missing = [it for it in SELECTIONS.get(executable.name, ()) if not any(test.startswith(it) for test in tests)]
+    prefixes = SELECTIONS.get(executable.name, ()) + SLOW_UNIT_TESTS.get(executable.name, ())
+    missing = [it for it in prefixes if not any(test.startswith(it) for test in tests)]
     assert not missing, f"{executable.name} has no such tests: {missing}"
     if suite == "long":
         tests = [test for test in long if MANUAL not in test]
