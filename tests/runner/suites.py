@@ -31,7 +31,7 @@ SELECTIONS: dict[str, tuple[str, ...]] = {
     "access_model": (),
     "fuzz_sample": (),
 }
-# The slowest randomized unit tests. CI runs them, and `make test` omits them to stay short.
+# The slowest unit tests, mostly models and random runs. CI runs them, and `make test` omits them to stay short.
 SLOW_UNIT_TESTS: dict[str, tuple[str, ...]] = {
     "torrens_ceremony": ("tests::a_member_that_restarts_at_any_step_",),
     "torrens_machine": ("requests::kind::tests::every_version_",),
