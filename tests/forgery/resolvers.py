@@ -69,5 +69,7 @@ def set_up(host: Workstation, name: str, install: str, root_anchor: str) -> None
     else:
         root = f"trust-anchor=.,{','.join(fields)},{digest}"
         host.write("/etc/dnsmasq.conf", f"no-resolv\nserver={CLIENT.address}\ndnssec\n{root}\n{text}")
-        host.write("/etc/systemd/system/dnsmasq.service", "[Service]\nType=forking\nExecStart=/usr/sbin/dnsmasq\n")
+        # Without the PID file, systemd can mistake the first of two forks for the daemon, and stop the service.
+        unit = "[Service]\nType=forking\nPIDFile=/run/dnsmasq.pid\nExecStart=/usr/sbin/dnsmasq -x /run/dnsmasq.pid\n"
+        host.write("/etc/systemd/system/dnsmasq.service", unit)
     host.run(f"systemctl daemon-reload; systemctl start {configuration.unit}")
