@@ -96,7 +96,8 @@ pub struct Participant {
 pub struct Terms {
     /// The epoch that starts. In an offer, the lowest that its nonce is valid for.
     pub epoch: u64,
-    /// The latest signed state root at or below the cut. It also names the cluster.
+    /// The latest signed state root at or below the cut, when the terms were drafted. It names the cluster. The rest is only
+    /// the drafter's word, unless the terms are a replica's own offer.
     pub root: SignedHead,
     pub cut: Cut,
     /// By seat.
@@ -153,9 +154,12 @@ impl Terms {
         epoch > self.cut.epoch || height > self.cut.progress.height
     }
 
-    /// Whether these terms differ from `other` at most in their nonces and their epoch.
+    /// Whether these terms keep the same state of the same cluster as `other`, and have the same approval keys.
+    ///
+    /// The roots may differ, because replicas can sign one without a commit. The cut has a checksum of the state.
     pub fn has_state_of(&self, other: &Self) -> bool {
-        (self.cut, self.root) == (other.cut, other.root)
+        self.cut == other.cut
+            && self.root.head.network == other.root.head.network
             && self.members.iter().map(|it| &it.approval_keys).eq(other.members.iter().map(|it| &it.approval_keys))
     }
 

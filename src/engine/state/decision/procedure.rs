@@ -103,6 +103,8 @@ impl Step {
             committee.ids().filter(|&seat| offer_of(seat).is_some_and(|it| attempt.terms.includes(seat, it))).collect()
         };
         attempts.retain(|attempt| included(attempt).contains(seat) && committee.is_quorum(included(attempt)));
+        // Releases up to e28d6614 approve only their newest root. Running the procedure again must reach their attempt.
+        attempts.retain(|attempt| attempt.terms.root == own.root || !attempt.approvers().contains(seat));
         // Faulty members alone must not be able to leave out a correct one.
         let rank = |it: &Decision| {
             // An operator who has signed moves on, because the attempt may leave out the only others who would sign.
@@ -120,6 +122,22 @@ impl Step {
         let applied = reports.values().filter_map(|report| report.applied_to(own, committee));
         let latest = applied.filter(is_valid).filter(is_current).max_by_key(|decision| decision.terms.epoch);
         latest.cloned().map(Self::Follow).or(fresh.map(Self::Approve))
+    }
+
+    /// Unstable: the [next](Self::next) step by later `reports`, if that approves the same terms apart from their root.
+    /// Otherwise this step.
+    ///
+    /// Operators who have drafted before and after a new root was signed would otherwise split their approvals.
+    #[doc(hidden)]
+    pub fn redraft(self, committee: &Committee, seat: ReplicaId, reports: &BTreeMap<ReplicaId, Report>) -> Self {
+        match (&self, Self::next(committee, seat, reports)) {
+            (Self::Approve(old), Some(Self::Approve(new)))
+                if Terms { root: old.terms.root, ..new.terms.clone() } == old.terms =>
+            {
+                Self::Approve(new)
+            }
+            _ => self,
+        }
     }
 
     pub fn decision(&self) -> &Decision {

@@ -30,6 +30,11 @@ pub fn offer(seat: u8, height: u64, nonce: u8) -> Terms {
     }
 }
 
+/// An offer at height 5, whose newest signed root is at `root_height`.
+fn offer_with_root(seat: u8, root_height: u64) -> Terms {
+    Terms { root: offer(seat, root_height, 1).root, ..offer(seat, 5, 1) }
+}
+
 pub fn report(offer: Terms) -> Report {
     Report {
         progress: offer.cut.progress,
@@ -106,6 +111,59 @@ fn simultaneous_approvals_add_up_although_one_member_floods() {
     }
     assert_eq!(attempts.len(), MAX_DECISION_ATTEMPTS);
     assert_eq!([0, 1, 2].map(|seat| admit(decide(5, 1, &[seat]), &mut attempts)), [Ok(false), Ok(false), Ok(true)]);
+}
+
+/// The reports of three running replicas.
+fn reports_with_root(root_height: u64) -> BTreeMap<ReplicaId, Report> {
+    (0..3).map(|seat| (ReplicaId(seat), report(offer_with_root(seat, root_height)))).collect()
+}
+
+/// Has the operator of `seat` approve, and its replica keep the attempt.
+fn approve(seat: u8, reports: &mut BTreeMap<ReplicaId, Report>) -> Decision {
+    let step = Step::next(&committee(), ReplicaId(seat), reports).unwrap();
+    let own = reports.get_mut(&ReplicaId(seat)).unwrap();
+    let signed = step.sign(ReplicaId(seat), own.offer.as_ref().unwrap(), &key(seat)).decision;
+    own.attempts.push(signed.clone());
+    signed
+}
+
+#[test]
+fn an_approval_stays_valid_when_a_newer_root_is_signed() {
+    let first = approve(0, &mut reports_with_root(2));
+    let mut reports = reports_with_root(5);
+    reports.get_mut(&ReplicaId(0)).unwrap().attempts.push(first.clone());
+    approve(1, &mut reports);
+    let last = approve(2, &mut reports);
+    assert_eq!(last.terms, first.terms);
+    assert_eq!(admit(last, &mut Vec::new()), Ok(true));
+}
+
+#[test]
+fn a_redraft_changes_only_the_root() {
+    let draft = |seat, root_height| Step::next(&committee(), ReplicaId(seat), &reports_with_root(root_height)).unwrap();
+    let mut reports = reports_with_root(5);
+    assert_ne!(draft(0, 2), draft(1, 5));
+    assert_eq!(draft(0, 2).redraft(&committee(), ReplicaId(0), &reports), draft(1, 5));
+
+    reports.insert(ReplicaId(2), report(offer(2, 5, 2)));
+    assert_eq!(draft(0, 2).redraft(&committee(), ReplicaId(0), &reports), draft(0, 2), "a replica has restarted");
+    let later = (0..3).map(|seat| (ReplicaId(seat), report(offer(seat, 6, 1)))).collect();
+    assert_eq!(draft(0, 2).redraft(&committee(), ReplicaId(0), &later), draft(0, 2), "the state has changed");
+}
+
+#[test]
+fn a_second_run_joins_a_member_whose_release_needs_the_newest_root() {
+    let mut earlier = reports_with_root(2);
+    approve(0, &mut earlier);
+    let outdated = approve(1, &mut earlier);
+    // Release e28d6614 ignores that attempt.
+    let mut reports = reports_with_root(5);
+    let current = approve(2, &mut reports);
+    reports.get_mut(&ReplicaId(0)).unwrap().attempts.push(outdated);
+    approve(0, &mut reports);
+    let last = approve(1, &mut reports);
+    assert_eq!(last.terms, current.terms);
+    assert_eq!(last.approvals.len(), 3);
 }
 
 #[test]

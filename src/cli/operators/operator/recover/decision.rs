@@ -62,12 +62,12 @@ impl ForcedRecovery<'_> {
                 return Ok(explanation.report(Exit::Faulty, "guidance"));
             }
         };
-        explanation.describe(self.found, &reports, &step);
+        explanation.describe(self.found, &reports, &step, offer);
         if !self.args.without.is_empty() {
             explanation.show_excluded(&self.client.recovery_reports().await, offer);
         }
         let mut report = explanation.report(Exit::Faulty, "guidance");
-        report.json["decision"] = to_json(step.decision());
+        report.json["decision"] = to_json(step.decision(), offer);
         if self.args.dry_run || !self.args.yes && !stdin().is_terminal() {
             report.text += "\nNothing was signed. To sign, confirm at a terminal, or pass --yes.\n";
             return Ok(report);
@@ -85,6 +85,12 @@ impl ForcedRecovery<'_> {
         if !self.args.no_wait {
             await_settlement(&step.decision().terms).await;
         }
+        let shown = step.decision().terms.digest();
+        let step = step.redraft(&facts.committee, facts.seat, &self.reports().await);
+        let id = step.decision().terms.digest();
+        if id != shown {
+            eprintln!("The replicas have signed a newer root for the same state, so the decision is now {id}.");
+        }
         let submission = step.sign(facts.seat, offer, &key);
         let mut verdict = self.client.submit_decision(&submission).await.remove(&facts.seat);
         // The reply can be lost while the replica changes epochs. Submitting is idempotent.
@@ -96,7 +102,7 @@ impl ForcedRecovery<'_> {
         if let Err(reason) = verdict.unwrap_or_else(|| Err("the replica does not answer".into())) {
             return Ok(Report::refused("bad-decision", &format!("{reason}: run this command again")));
         }
-        Ok(self.conclude(submission.decision, Report { exit: Exit::Accepted, ..report }).await)
+        Ok(self.conclude(submission.decision, offer, Report { exit: Exit::Accepted, ..report }).await)
     }
 
     /// Polls until the replicas have the same state, or stop getting closer.
@@ -166,13 +172,13 @@ impl ForcedRecovery<'_> {
         Ok((step, offer))
     }
 
-    async fn conclude(&self, mut decision: Decision, mut report: Report) -> Report {
+    async fn conclude(&self, mut decision: Decision, offer: &Terms, mut report: Report) -> Report {
         let (facts, epoch) = (&self.found.facts, decision.terms.epoch);
         let own = self.reports().await.remove(&facts.seat);
         let is_applied = own.as_ref().is_some_and(|own| own.decided.as_ref() == Some(&decision.terms));
         let mut merged = own.into_iter().flat_map(|own| own.attempts.into_iter().chain(own.unfinished));
         decision = merged.find(|it| it.terms == decision.terms).unwrap_or(decision);
-        report.json["decision"] = to_json(&decision);
+        report.json["decision"] = to_json(&decision, offer);
         // The replica has accepted these approvals, but may be too busy with the new epoch to report it.
         if is_applied || facts.committee.is_quorum(decision.approvers()) {
             report.text = format!("A quorum has approved. The replica has entered epoch {epoch}.\n");
@@ -206,15 +212,16 @@ pub(super) fn listed(seats: ReplicaSet) -> String {
     seats.iter().map(|seat| seat.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-fn to_json(decision: &Decision) -> serde_json::Value {
-    let Terms { epoch, root, cut, .. } = &decision.terms;
+/// Has the root of the own replica's `offer`, because a faulty member may have drafted the decision.
+fn to_json(decision: &Decision, offer: &Terms) -> serde_json::Value {
+    let Terms { epoch, cut, .. } = &decision.terms;
     json!({
         "id": decision.terms.digest().to_string(),
         "epoch": epoch,
         "height": cut.progress.height,
         "agreed_time": cut.progress.agreed_time.0,
-        "root": root.head.root.to_string(),
-        "root_height": root.head.height,
+        "root": offer.root.head.root.to_string(),
+        "root_height": offer.root.head.height,
         "approvals": decision.approvers().iter().map(|seat| seat.0).collect::<Vec<_>>(),
     })
 }

@@ -23,12 +23,13 @@ impl Explanation {
         Self { findings, procedure: "forced-recovery", ..Self::default() }
     }
 
-    pub fn describe(&mut self, found: &Examination, reports: &Reports, step: &Step) {
-        let decision @ Decision { terms: terms @ Terms { epoch, root, cut, .. }, .. } = step.decision();
+    /// Shows the root of the own replica's `offer`, because a faulty member may have drafted the step.
+    pub fn describe(&mut self, found: &Examination, reports: &Reports, step: &Step, offer: &Terms) {
+        let decision @ Decision { terms: terms @ Terms { epoch, cut, .. }, .. } = step.decision();
         let (height, time) = (cut.progress.height, cut.progress.agreed_time);
         self.findings.push(format!(
             "The latest provable state is at height {height}, from {time}. It extends the signed root {} of height {}.",
-            root.head.root, root.head.height
+            offer.root.head.root, offer.root.head.height
         ));
         if !decision.approvals.is_empty() {
             self.findings.push(format!("The decision has the approval of {}.", listed(decision.approvers())));
