@@ -61,6 +61,30 @@ fn a_full_disk_costs_old_backups_but_never_the_last_good_one() {
 }
 
 #[test]
+fn a_full_disk_is_recognized_at_each_file_of_a_backup() {
+    if !in_namespace("mount") {
+        return;
+    }
+    let bed = Testbed::start(&[]);
+    bed.await_epoch(0, &[1]);
+    bed.kill_replica(1);
+    let shell = |line: &str| Run::of(Command::new("sh").args(["-c", line]).current_dir(bed.folder.path())).ok();
+    shell("mkdir disk && mount -t tmpfs -o size=160m none disk");
+    // Each further inode lets the backup fail at a later file.
+    let enough = (2..200).find(|inodes| {
+        shell(&format!("mount -o remount,nr_inodes={inodes} disk"));
+        let run = bed.run_local("backup --dir bed/replica-1 --into disk");
+        let is_made = bed.folder.path().join("disk/backup-000001").exists();
+        if !is_made {
+            run.wrong("needs room for a new backup");
+        }
+        is_made
+    });
+    assert!(enough.is_some_and(|inodes| inodes > 10), "{enough:?}");
+    shell("umount disk");
+}
+
+#[test]
 fn backups_follow_the_epoch_and_only_replaced_ones_are_erased() {
     let bed = Testbed::start(&[]);
     let (root, folder) = (bed.folder.path(), bed.folder.path().canonicalize().unwrap().join("backups"));

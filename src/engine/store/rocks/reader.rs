@@ -440,19 +440,22 @@ pub(super) fn io_error(path: &Path, error: &io::Error) -> StoreError {
     StoreError::Io { path: path.into(), what: error.to_string() }
 }
 
+/// RocksDB's C API returns only a message, so this is the one place that derives a kind from an error's text.
 pub(super) fn database_error(path: &Path, error: &rocksdb::Error) -> StoreError {
     let path = path.to_path_buf();
     let what = error.to_string();
+    // The operator chooses the directory's name.
+    let cause = what.replace(&*path.join("").to_string_lossy(), "");
     match error.kind() {
-        ErrorKind::IOError if what.contains("While lock file") || what.contains("lock hold by current process") => {
+        ErrorKind::IOError if cause.contains("While lock file") || cause.contains("lock hold by current process") => {
             StoreError::Locked { path }
         }
         // A write that was waiting for a failed flush reports that error as `Incomplete`.
-        _ if what.contains("No space left on device") || what.contains("Disk quota exceeded") => {
+        _ if cause.contains("No space left on device") || cause.contains("Disk quota exceeded") => {
             StoreError::Full { path }
         }
         // A file that the manifest lists is missing.
-        ErrorKind::IOError if what.contains("No such file") => StoreError::Corrupt { path, what },
+        ErrorKind::IOError if cause.contains("No such file") => StoreError::Corrupt { path, what },
         // Invalid bytes, or references to unknown formats or column families.
         ErrorKind::Corruption | ErrorKind::NotFound | ErrorKind::InvalidArgument | ErrorKind::NotSupported => {
             StoreError::Corrupt { path, what }
@@ -467,6 +470,18 @@ mod tests {
 
     use super::*;
     use crate::rocks::RocksStore;
+
+    #[test]
+    fn the_name_of_a_directory_does_not_decide_the_kind_of_an_error() {
+        let parent = tempfile::tempdir().unwrap();
+        for name in ["No space left on device", "No such file", "While lock file"] {
+            let path = parent.path().join(name);
+            fs::create_dir_all(database_path(&path).join("CURRENT")).unwrap();
+            let error = DB::open_default(database_path(&path)).map(drop).unwrap_err();
+            let error = database_error(&path, &error);
+            assert!(matches!(&error, StoreError::Io { what, .. } if what.contains(name)), "{error:?}");
+        }
+    }
 
     #[test]
     fn local_records_are_read_without_the_genesis() {

@@ -235,6 +235,10 @@ impl ReplicaFile {
 
     /// Writes a new file. Paths are written as they are.
     pub fn write(&self, path: &Path) -> Result<(), ConfigError> {
+        file::write_new(path, self.to_toml().as_bytes(), 0o644)
+    }
+
+    pub(crate) fn to_toml(&self) -> String {
         let config = &self.config;
         let (encrypted, secondaries) = (config.dns_encrypted.as_ref(), &config.dns_secondaries);
         let written = ToWrite {
@@ -264,8 +268,7 @@ impl ReplicaFile {
             parent: self.parents.iter().map(WrittenParent::from).collect(),
             primary: config.primaries.iter().map(|primary| WrittenPrimary::new(primary, &self.checks)).collect(),
         };
-        let text = toml::to_string_pretty(&written).expect("strings, numbers and tables are TOML");
-        file::write_new(path, text.as_bytes(), 0o644)
+        toml::to_string_pretty(&written).expect("strings, numbers and tables are TOML")
     }
 }
 

@@ -123,6 +123,8 @@ fn copy_config(home: &Path, mut file: ReplicaFile, out: &Path) -> anyhow::Result
         *path = name;
     }
     file.config.data = DATA.into();
-    file.write(&out.join("replica.toml"))?;
+    let path = out.join("replica.toml");
+    durable::create(&path, file.to_toml().as_bytes(), 0o644)
+        .with_context(|| format!("cannot write {}", path.display()))?;
     Ok(bytes)
 }

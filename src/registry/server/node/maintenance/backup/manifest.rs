@@ -8,6 +8,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use rustix::fs::{Mode, OFlags, fchmod, open};
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::hash;
 use torrens_core::rows::Table;
 use torrens_core::time::Timestamp;
+use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
 use torrens_machine::storage::recovery::stored_progress;
 use torrens_registry::directory::rules::RULES_ROW;
@@ -90,11 +92,12 @@ impl Manifest {
     }
 
     pub fn write(&self, path: &Path) -> anyhow::Result<()> {
-        file::replace(path, &serde_json::to_vec_pretty(self)?, 0o644)?;
+        durable::replace(path, &serde_json::to_vec_pretty(self)?, 0o644)
+            .with_context(|| format!("cannot write {}", path.display()))?;
         // Whatever the umask, the replica must be able to read a copy that root wrote. Links are not followed, because the
         // replica's user owns the directory.
         let written = open(path, OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?;
-        Ok(fchmod(written, Mode::from_raw_mode(0o644))?)
+        Ok(fchmod(written, Mode::from_raw_mode(0o644)).map_err(io::Error::from)?)
     }
 
     /// Tells the replica in `home` that this is its newest backup. The backup is good even if that fails.

@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use indicatif::ProgressBar;
-use rustix::io::Errno;
 
 use super::manifest::{self, Manifest, entry_path};
 use super::{Inspection, Keys, create_unrecorded, inspect};
@@ -138,15 +137,14 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
     Ok(rotation)
 }
 
+/// Every write of a backup must keep its [`io::Error`] or [`StoreError`] for this.
 fn is_disk_full(error: &anyhow::Error) -> bool {
-    // Several layers keep only the text of an I/O error.
-    let text = format!("{error:#}");
-    [Errno::NOSPC, Errno::DQUOT].into_iter().any(|errno| text.contains(&io::Error::from(errno).to_string()))
-        || matches!(error.downcast_ref::<StoreError>(), Some(StoreError::Full { .. }))
-        || matches!(
-            error.downcast_ref::<BackupError>(),
-            Some(BackupError::NoSpace(_) | BackupError::Store(StoreError::Full { .. }))
-        )
+    let is_full = |error: &io::Error| matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    match error.downcast_ref() {
+        Some(BackupError::NoSpace(_) | BackupError::Store(StoreError::Full { .. })) => true,
+        Some(BackupError::Io { error, .. }) => is_full(error),
+        _ => matches!(error.downcast_ref(), Some(StoreError::Full { .. })) || error.downcast_ref().is_some_and(is_full),
+    }
 }
 
 /// Finds the newest backup that verifies now, and returns the older ones that it can replace, the newest first.
@@ -324,6 +322,17 @@ mod tests {
     fn manifest(epoch: u64, height: u64, shares: &[&str], secrets: Option<&str>) -> Manifest {
         let shares = shares.iter().map(|name| (name.to_string(), String::new())).collect();
         Manifest { epoch, height, shares, secrets: secrets.map(Into::into), ..Manifest::default() }
+    }
+
+    #[test]
+    fn only_the_kind_of_an_error_shows_a_full_disk() {
+        let failed_copy = |error| anyhow::Error::from(BackupError::Io { action: "copy genesis".into(), error });
+        for kind in [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded] {
+            assert!(is_disk_full(&failed_copy(kind.into())), "{kind}");
+            assert!(is_disk_full(&anyhow::Error::from(io::Error::from(kind)).context("cannot copy")), "{kind}");
+        }
+        let file_name = io::Error::from(rustix::io::Errno::NOSPC).to_string();
+        assert!(!is_disk_full(&failed_copy(io::ErrorKind::NotFound.into()).context(file_name)));
     }
 
     #[test]
