@@ -121,7 +121,7 @@ fn problem(newest: &Manifest, epoch: u64, version: u16, shares: &Shares, now: Ti
         Some(format!("is from epoch {}, but the cluster is in epoch {epoch}", newest.epoch))
     } else if newest.lacks_any(shares) {
         Some("lacks a current key share or link key".into())
-    } else if newest.protocol_version.is_some_and(|saved| saved < version) {
+    } else if newest.predates(version) {
         Some(format!("is from before the activation of protocol version {version}"))
     } else {
         (newest.time.later_by(BACKUP_STALE_AFTER.as_secs()) < now)
@@ -136,6 +136,10 @@ mod tests {
     use crate::node::maintenance::checks;
     use torrens_registry::directory::rules::NEWEST;
 
+    fn manifest() -> Manifest {
+        Manifest { protocol_version: Some(NEWEST), ..Manifest::default() }
+    }
+
     #[test]
     fn a_member_needs_a_backup_from_its_set_up_or_recovery_on() {
         let (directory, freshness) = (tempfile::tempdir().unwrap(), Freshness::default());
@@ -144,13 +148,13 @@ mod tests {
         assert_eq!(read(0).problem, None, "a testbed needs no backup");
         answers.require_backups().unwrap();
         assert_eq!(read(0).finding().unwrap().remedy, RUN_BACKUP);
-        Manifest::default().write(&home.join(FILE)).unwrap();
+        manifest().write(&home.join(FILE)).unwrap();
         assert!(read(0).finding().is_some(), "the source of a restore does not count");
         answers.set(BACKUPS, &"/mnt/backups").unwrap();
         answers.require_backups().unwrap();
         assert!(read(0).is_pending);
         assert_eq!(read(BACKUP_GRACE.as_secs()).finding().unwrap().remedy, START_SERVICE);
-        Manifest::default().record(home, home);
+        manifest().record(home, home);
         assert_eq!(read(0).problem, None);
     }
 
@@ -160,12 +164,12 @@ mod tests {
         let home = directory.path();
         let finding = || Freshness::default().read(home, 0, NEWEST, Timestamp(0)).finding();
         Answers::of(home).require_backups().unwrap();
-        Manifest::default().record(home, home);
+        manifest().record(home, home);
         record_failure(home, other.path());
         assert_eq!(finding(), None);
         record_failure(home, home);
         assert!(finding().unwrap().detail.contains("attempt failed"));
-        Manifest::default().record(home, home);
+        manifest().record(home, home);
         assert_eq!(finding(), None);
         std::fs::write(home.join(checks::FILE), r#"{"backup": {"is_damaged": true}}"#).unwrap();
         assert_eq!(finding().unwrap().remedy, CHECK_AGAIN);
@@ -176,7 +180,7 @@ mod tests {
         let (home, freshness) = (tempfile::tempdir().unwrap(), Freshness::default());
         let (at, grace) = (|seconds: u64| Timestamp(0).later_by(seconds), BACKUP_GRACE.as_secs());
         let record = |epoch, seconds, is_verified| {
-            Manifest { epoch, time: at(seconds), is_verified, ..Manifest::default() }.record(home.path(), home.path());
+            Manifest { epoch, time: at(seconds), is_verified, ..manifest() }.record(home.path(), home.path());
         };
         let is_reported = |epoch, seconds| freshness.read(home.path(), epoch, NEWEST, at(seconds)).finding().is_some();
         record(0, 0, true);
@@ -195,13 +199,24 @@ mod tests {
     #[test]
     fn a_restored_replica_knows_the_backup_that_it_came_from() {
         let home = tempfile::tempdir().unwrap();
-        let manifest = |epoch| Manifest { epoch, time: clock::system(), ..Manifest::default() };
+        let of_epoch = |epoch| Manifest { epoch, time: clock::system(), ..manifest() };
         let problem = |epoch| Freshness::default().read(home.path(), epoch, NEWEST, clock::system()).problem;
-        manifest(1).write(&home.path().join(FILE)).unwrap();
+        of_epoch(1).write(&home.path().join(FILE)).unwrap();
         assert_eq!(problem(1), None);
         assert!(problem(2).unwrap().contains("from epoch 1"));
-        manifest(2).record(home.path(), home.path());
+        of_epoch(2).record(home.path(), home.path());
         assert_eq!(problem(2), None);
+    }
+
+    #[test]
+    fn a_backup_is_stale_after_an_activation() {
+        let is_stale = |protocol_version, active| {
+            problem(&Manifest { protocol_version, ..manifest() }, 0, active, &Shares::new(), Timestamp(0)).is_some()
+        };
+        assert!(is_stale(Some(18), 19));
+        assert!(!is_stale(Some(19), 19));
+        assert!(is_stale(None, 19), "release 680fe25b recorded no version, and lacks this one");
+        assert!(!is_stale(None, 18));
     }
 
     #[test]
@@ -209,7 +224,7 @@ mod tests {
         let shares = |entries: &[(&str, &str)]| -> Shares {
             entries.iter().map(|(name, digest)| (name.to_string(), digest.to_string())).collect()
         };
-        let newest = Manifest { epoch: 1, shares: shares(&[("1", "a"), ("2", "b")]), ..Manifest::default() };
+        let newest = Manifest { epoch: 1, shares: shares(&[("1", "a"), ("2", "b")]), ..manifest() };
         let check = |epoch, entries: &[_], hours: u64| {
             problem(&newest, epoch, NEWEST, &shares(entries), Timestamp(0).later_by(hours * 3600)).unwrap_or_default()
         };

@@ -34,6 +34,8 @@ use torrens_store::{Local, Read};
 pub(crate) const FILE: &str = "backup.json";
 /// The name of the copy in the replica's directory.
 pub(crate) const LATEST_FILE: &str = "last-backup.json";
+/// The newest protocol version of the releases that did not record one.
+const LAST_UNRECORDED_VERSION: u16 = 18;
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -107,6 +109,11 @@ impl Manifest {
         if let Err(error) = recorded.write(&home.join(LATEST_FILE)) {
             tracing::warn!("cannot record the backup, so the replica may report a stale one: {error:#}");
         }
+    }
+
+    /// Whether the backup is certainly from before the activation of this protocol version.
+    pub fn predates(&self, version: u16) -> bool {
+        self.protocol_version.unwrap_or(LAST_UNRECORDED_VERSION) < version
     }
 
     pub fn lacks_any(&self, shares: &Shares) -> bool {
