@@ -85,7 +85,7 @@ EPOCH_SEEDS ?= $(shell echo $$(( $(SEEDS) / 125 )))
 SCENARIOS ?= 2000
 FUZZ_SECONDS ?= 60
 # The releases that `make compat` upgrades from, newest first, and the first of the 100 ports that it uses.
-RELEASES := 680fe25b 766affaf b77f640c a0e7fcb1 5139d82
+RELEASES := e28d6614 680fe25b 766affaf b77f640c a0e7fcb1 5139d82
 COMPAT_PORT_BASE ?= 25000
 
 .PHONY: help setup demo build release deb dist platforms check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare

@@ -7,7 +7,7 @@ use crate::support::namespace::in_namespace;
 use crate::support::ports::Ports;
 use crate::support::process::Run;
 
-const RELEASES: [&str; 5] = ["5139d82", "a0e7fcb1", "b77f640c", "766affaf", "680fe25b"];
+const RELEASES: [&str; 6] = ["5139d82", "a0e7fcb1", "b77f640c", "766affaf", "680fe25b", "e28d6614"];
 
 /// Runs one check of `fixture.py` in the virtual environment that `make test-all` creates.
 fn check(release: &str, name: &str) {
@@ -77,5 +77,19 @@ fn a_cluster_of_680fe25b_runs_with_the_same_data_and_interfaces() {
 fn a_machine_that_680fe25b_joined_updates_and_leaves() {
     if in_namespace("net") {
         check("680fe25b", "machine");
+    }
+}
+
+#[test]
+fn a_cluster_of_e28d6614_runs_with_the_same_data_and_interfaces() {
+    if in_namespace("net") {
+        check("e28d6614", "cluster");
+    }
+}
+
+#[test]
+fn a_machine_that_e28d6614_joined_updates_and_leaves() {
+    if in_namespace("net") {
+        check("e28d6614", "machine");
     }
 }

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import authorities
+import delegations
 import epochs
 import exchange
 import joined
@@ -26,6 +27,7 @@ import records
 import recovery
 import refusals
 import removals
+import signatures
 import surface
 from harness import REPLICAS, ROOT, WITH_PROPOSALS, ZONE, Cli, Cluster, eventually, expect, step
 
@@ -45,6 +47,8 @@ def unpack(release: str, directory: str, port_base: int | None) -> tuple[Cluster
         port_base = None
     cluster = Cluster(directory, port_base or fixture["port_base"], fixture["stopped"] + 5)
     shutil.copytree(cluster / "backup", cluster / "replica-3")
+    for link, target in fixture.get("links", {}).items():
+        (cluster / link).symlink_to(target)
     if port_base:
         cluster.move_from(fixture["port_base"])
     return cluster, fixture
@@ -101,6 +105,17 @@ def check_changes(cli: Cli, fixture: Any) -> None:
     cli.cluster.await_ready()
 
 
+def check_backup_across_activation(cli: Cli) -> None:
+    """Replica 3 was restored from the release's backup, which is its newest. An activation makes that stale."""
+
+    def is_stale() -> bool:
+        return "\ntorrens_backup_stale 1\n" in cli.cluster.get(3, "/metrics").decode()
+
+    expect(is_stale(), False, "whether the backup is stale before the activation")
+    proposals.activate(cli)
+    eventually(lambda: expect(is_stale(), True, "whether the backup is stale after the activation"))
+
+
 def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
     cluster = cli.cluster
     if "member_names" in fixture:
@@ -130,6 +145,10 @@ def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
         step("the recovery decision and members' names")
         recovery.check_decision(cli, fixture["recoveries"])
         member_names.check(cli, fixture["member_names"])
+    if "signatures" in fixture:
+        step("a deed, an endorsement, a withdrawn key and a declared zone")
+        signatures.check(cli, fixture["signatures"])
+        delegations.check(cli)
     step("drafts and approvals")
     exchange.complete_operation(cli, fixture["operation"], "archived")
     exchange.change_policy(cli, [*fixture["approvals"], exchange.approve(cli, fixture["policy"], 2)])
@@ -139,7 +158,13 @@ def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
     refusals.check_admission(cluster)
     records.check_write(cli, "current")
     step(f"protocol version {cli.protocol}")
-    proposals.activate(cli)
+    if "member_names" in fixture and cluster.protocol() < cli.protocol:
+        check_backup_across_activation(cli)
+    else:
+        proposals.activate(cli)
+    if "signatures" in fixture:
+        signatures.check(cli, fixture["signatures"])
+        signatures.extend(cli, fixture["signatures"])
     if "owner" in fixture:
         owners.check_keys(cli, fixture["owner"], "192.0.2.22")
     if has_proposals:
@@ -153,7 +178,7 @@ def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
 def check_machine(cli: Cli, fixture: Any) -> None:
     joined.prepare_network()
     start(cli)
-    joined.check(cli, fixture["owner"])
+    joined.check(cli, fixture)
 
 
 def main(release: str, check: str, binary: str, port_base: str) -> None:

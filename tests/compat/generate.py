@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import authorities
+import delegations
 import epochs
 import exchange
 import fixture
@@ -28,6 +29,7 @@ import records
 import recovery
 import removals
 import rust_api
+import signatures
 import surface
 import workspace
 from harness import REPLICAS, ROOT, ZONE, Cli, Cluster, eventually, step
@@ -78,7 +80,10 @@ def write_archive(cli: Cli, release: str) -> None:
     step("members' names, removals of access, and a joined machine")
     names = member_names.create(cli)
     removals.create(cli)
-    joined.create(cli)
+    links = joined.create(cli)
+    step("a deed, an endorsement, a withdrawn key and a declared zone")
+    signed = signatures.create(cli)
+    delegations.create(cli)
     recovery.force(cli, cli)
     decisions = recovery.accept(cli)
     recovery.accept(joined.Machine(cli), joined.SHARED_STATE)
@@ -94,6 +99,8 @@ def write_archive(cli: Cli, release: str) -> None:
         "owner": owner,
         "member_names": names,
         "removals": removals.read(cli),
+        "signatures": signed,
+        "links": links,
         "recoveries": decisions,
         "policy": policy,
         "approvals": [exchange.approve(cli, policy, replica) for replica in (0, 1)],
@@ -131,15 +138,8 @@ def write_samples(cli: Cli, release: str) -> None:
     surface.write(release, "json-output.txt", surface.list_outputs(cli, "current"))
 
 
-def read_page(release: str, page: str) -> str:
-    """A page of a release's manual, which had no folders up to 680fe25b."""
-    if not git("ls-tree", release, page):
-        page = page.replace("docs/reference/", "docs/")
-    return git("show", f"{release}:{page}")
-
-
 def write_names(cli: Cli, release: str) -> None:
-    documents = surface.list_documents(lambda page: read_page(release, page))
+    documents = surface.list_documents(lambda page: git("show", f"{release}:{page}"))
     surface.write_additions(release, "documents.txt", documents)
     surface.write_additions(release, "config-keys.txt", surface.list_config_keys(cli))
     surface.write_additions(release, "commands.txt", surface.list_commands(cli, list_hidden_names(release)))

@@ -24,6 +24,8 @@ WITH_PREFIXES = 16
 WITH_PUBLISHED_KEYS = 17
 # The protocol version that added the removal of access, blocked keys, members' names and recovery decisions.
 WITH_REMOVALS = 18
+# The protocol version that added deeds, endorsements and remembered withdrawals.
+WITH_DEEDS = 19
 
 T = TypeVar("T")
 

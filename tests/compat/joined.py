@@ -1,7 +1,8 @@
 """A machine with systemd-resolved that has run `torrens trust install`.
 
 Its system directories are below `machine/`, and each command mounts them in a namespace of its own. `systemctl` only
-records its arguments, and an Unbound answers at the address of systemd-resolved. `make hosts` tests the real ones.
+records its arguments, `systemd-run` runs its script directly, and an Unbound answers at the address of systemd-resolved.
+`make hosts` tests the real ones.
 """
 
 import contextlib
@@ -12,6 +13,7 @@ from typing import Any
 import owners
 import proposals
 import records
+import signatures
 from harness import Cli, expect
 from prefixes import OWNED_ADDRESS
 
@@ -20,12 +22,15 @@ SHARED_STATE = f"--cluster /{DIRECTORY}/cluster.toml --state /{DIRECTORY}/state"
 UNITS = "etc/systemd/system"
 MIGRATE = "trust install --migrate"
 NSSWITCH = "etc/nsswitch.conf"
+RESOLV_CONF = "etc/resolv.conf"
+# The link that frees the address of systemd-resolved on a migrated machine.
+DROP_IN = "etc/systemd/resolved.conf.d/zz-torrens.conf"
 BUNDLE = "etc/ssl/certs/ca-certificates.crt"
 UNRELATED_ROOT = "usr/local/share/ca-certificates/unrelated.crt"
 # The machine before the installation.
 BASE_FILES = {
     "etc/ca-certificates.conf": "",
-    "etc/resolv.conf": "nameserver 127.0.0.53\noptions edns0 trust-ad\n",
+    RESOLV_CONF: "nameserver 127.0.0.53\noptions edns0 trust-ad\n",
     BUNDLE: "",
     UNRELATED_ROOT: "",
     "usr/local/bin/torrens": "",
@@ -42,6 +47,9 @@ mount -t tmpfs tmpfs /run
 mkdir -p /run/systemd/system
 mkdir /run/sbin
 cp -L /usr/sbin/update-ca-certificates "$(command -v ip)" /run/sbin
+printf '#!/bin/sh\\nwhile [ "$1" != sh ]; do shift; done\\nexec "$@"\\n' >/run/sbin/systemd-run
+chmod +x /run/sbin/systemd-run
+ln -s /bin/true /run/sbin/unbound-checkconf
 ln -s /bin/true /run/sbin/resolvectl
 [ ! -e has-unbound ] || touch /run/sbin/unbound
 mount --bind /run/sbin /usr/sbin
@@ -72,6 +80,7 @@ class Machine(Cli):
     def __init__(self, cli: Cli) -> None:
         super().__init__(cli.name, cli.binary, cli.cluster)
         self.root = cli.cluster / "machine"
+        self.is_migrated = (self.root / DROP_IN).is_symlink()
 
     def run(self, words: str, *more: str, **options: Any) -> subprocess.CompletedProcess[str]:
         return self.cluster.run("unshare", "--mount", "sh", "-ec", ENTER, self.binary, *words.split(), *more, **options)
@@ -89,18 +98,23 @@ class Machine(Cli):
         self.write(PACKAGE_FILES)
 
     def files(self) -> set[str]:
-        return {str(path.relative_to(self.root)) for path in self.root.rglob("*") if path.is_file()}
+        paths = (path for path in self.root.rglob("*") if path.is_file() or path == self.root / DROP_IN)
+        return {str(path.relative_to(self.root)) for path in paths}
 
     def configuration(self) -> tuple[set[str], list[str]]:
         """What a migration would change: the installed files, and where programs send their lookups."""
         paths = {path for path in self.files() if not path.startswith(f"{DIRECTORY}/state/")}
-        return paths, [(self.root / name).read_text() for name in ("etc/resolv.conf", NSSWITCH)]
+        return paths, [(self.root / name).read_text() for name in (RESOLV_CONF, NSSWITCH)]
 
     def update(self, exit_code: int = 0) -> tuple[Any, list[str]]:
-        """Returns the report, and its warnings other than the one that asks for the migration."""
+        """Returns the report, and its warnings other than the one that asks an unmigrated machine to migrate."""
         report = self("trust update", exit_code=exit_code)
         others = [warning for warning in report["warnings"] if MIGRATE not in warning]
-        expect(len(report["warnings"]) - len(others), 1, f"requests to migrate in {report['warnings']}")
+        expect(
+            len(report["warnings"]) - len(others),
+            int(not self.is_migrated),
+            f"requests to migrate in {report['warnings']}",
+        )
         return report, others
 
     def trusts(self, chain: str) -> bool:
@@ -117,7 +131,8 @@ class Machine(Cli):
                 process.kill()
 
 
-def create(cli: Cli) -> None:
+def create(cli: Cli) -> dict[str, str]:
+    """Returns the target of each symbolic link that must be restored, because an archive has none."""
     machine = Machine(cli)
     for directory in ("var/lib", UNITS):
         (machine.root / directory).mkdir(parents=True)
@@ -129,6 +144,7 @@ def create(cli: Cli) -> None:
     install = ("trust install cluster.toml --fingerprint", cli("trust show")["fingerprint"])
     with machine.resolver(machine(*install, "--dry-run")["files"][f"/{DIRECTORY}/unbound.conf"]):
         expect(machine(*install, "--yes")["settings"]["resolver"], "systemd-resolved", "the detected resolver")
+    return {f"machine/{DROP_IN}": str((machine.root / DROP_IN).readlink())}
 
 
 def add_validator(machine: Machine) -> None:
@@ -141,26 +157,44 @@ def add_validator(machine: Machine) -> None:
     expect(validator.exists(), True, "the private Unbound")
 
 
-def check(cli: Cli, owner: dict[str, Any]) -> None:
+def check_takeover(machine: Machine) -> None:
+    """The release's resolv.conf counts as intact, and an update notices a change of it."""
+    path = machine.root / RESOLV_CONF
+    sealed = path.read_text()
+    path.write_text(f"{sealed}nameserver 127.0.0.54\n")
+    _, (warning,) = machine.update(exit_code=1)
+    assert f"/{RESOLV_CONF}" in warning, warning
+    path.write_text(sealed)
+
+
+def check(cli: Cli, fixture: dict[str, Any]) -> None:
     """Looks up keys, updates without migrating, follows the retirement of the outside root, and leaves the cluster."""
     machine = Machine(cli)
+    owner = fixture["owner"]
+    expect(machine.is_migrated, "links" in fixture, "whether the machine has migrated")
     chains = ("rolled.pem", f"{OWNED_ADDRESS}.pem")
 
     def look_up() -> None:
         records.expect_within(owners.look_up(machine, owner["pin"], SHARED_STATE), owner["keys"], "published keys")
+        if signed := fixture.get("signatures"):
+            keys = signatures.look_up(machine, signed["pin"], SHARED_STATE)
+            records.expect_within(keys, signed["keys"], "endorsed keys")
 
     look_up()
     with machine.resolver((machine.root / DIRECTORY / "unbound.conf").read_text()):
         if not (cli.cluster / "has-unbound").exists():
             add_validator(machine)
         before = machine.configuration()
-        expect(f"{UNITS}/torrens-trust-route.service" in before[0], True, "the route from systemd-resolved")
+        unit = "resolver" if machine.is_migrated else "route"
+        expect(f"{UNITS}/torrens-trust-{unit}.service" in before[0], True, f"the unit of the {unit}")
         report, warnings = machine.update()
         expect((report["withheld"], warnings), ([], []), "what exceeds the stored consent, and other warnings")
         expect(machine.configuration(), before, "the machine after an update")
         expect(machine("trust install --yes")["result"], "installed", "the result of `trust install --yes`")
         expect(machine.configuration(), before, "the machine after `trust install --yes`")
         expect(machine.update()[0]["result"], "current", "the result of a second update")
+        if machine.is_migrated:
+            check_takeover(machine)
         expect([machine.trusts(it) for it in chains], [True, True], "trust in the own and the outside root")
         proposals.activate(cli)
         proposals.apply(cli, "retire-root 1")
@@ -170,4 +204,6 @@ def check(cli: Cli, owner: dict[str, Any]) -> None:
 
     machine("trust uninstall")
     expect(machine.files(), {*BASE_FILES, *PACKAGE_FILES}, "files after `trust uninstall`")
+    originals = [BASE_FILES[RESOLV_CONF], PACKAGE_FILES[NSSWITCH]]
+    expect(machine.configuration()[1], originals, "where programs send their lookups after `trust uninstall`")
     expect([machine.trusts(it) for it in chains], [False, False], "trust after `trust uninstall`")

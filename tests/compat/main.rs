@@ -14,6 +14,9 @@ mod api_a0e7fcb1;
 #[path = "surface/b77f640c/rust/mod.rs"]
 mod api_b77f640c;
 #[rustfmt::skip]
+#[path = "surface/e28d6614/rust/mod.rs"]
+mod api_e28d6614;
+#[rustfmt::skip]
 #[path = "surface/5139d82/rust_members.rs"]
 mod members_5139d82;
 #[rustfmt::skip]

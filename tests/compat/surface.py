@@ -11,8 +11,10 @@ from typing import Any
 import owners
 import recovery
 import removals
+import signatures
 from harness import (
     ROOT,
+    WITH_DEEDS,
     WITH_PREFIXES,
     WITH_PROPOSALS,
     WITH_PUBLISHED_KEYS,
@@ -197,6 +199,7 @@ def route_values(cluster: Cluster, route: str) -> dict[str, Any]:
     fixture = json.loads((cluster / "fixture.json").read_text())
     names = {"/v1/zones/{name}": ZONE, "/rdap/nameserver/{name}": f"ns0.{ZONE}", RECORDS_RECEIPT: LARGE}
     names |= dict.fromkeys(("/v1/titles/{name}/access", "/v1/lookup/{name}/access"), removals.TITLE)
+    names |= {f"/v1/titles/{{name}}/{it}": signatures.TITLE for it in ("deeds", "endorsements", "withdrawn")}
     return {
         "name": names.get(route, ALICE),
         "id": fixture.get("proposal"),
@@ -223,6 +226,7 @@ def list_replies(cluster: Cluster, routes: Iterable[str]) -> Iterator[str]:
         "/rdap/domains": f"?name=al*.{ZONE}",
         "/v1/revision": "?setting=members",
         RECORDS_RECEIPT: f"?at=h1.{LARGE}",
+        "/v1/titles/{name}/endorsements": f"?at={signatures.KEYS_AT}",
     }
     for line in routes:
         method, route = line.split()
@@ -333,6 +337,18 @@ def list_outputs(cli: Cli, label: str) -> Iterator[str]:
             (0, f"title rekey {owner} --stolen --new-key bob.key"),
             (0, f"title show {removals.TITLE}"),
             (0, f"trust accept-recovery --dry-run {recovery.UNAWARE}"),
+        ]
+    if cli.cluster.protocol() >= WITH_DEEDS:
+        pin = cli(signatures.SIGNED_PIN)["pin"]
+        commands += [
+            (0, signatures.SIGNED_PIN),
+            (0, f"key list {signatures.TITLE}"),
+            (0, f"key lookup {signatures.TITLE} --for ssh-user --pin {pin}"),
+            (0, f"title history {signatures.TITLE}"),
+            (0, f"title prove {signatures.TITLE} --deeds --out {label}.deeds"),
+            (0, f"verify frank.deeds {signatures.FROM_FIRST}"),
+            (0, f"title declare {name} --key bob.key --owner bob.key"),
+            (0, "operator check-config --dir replica-0"),
         ]
     for exit_code, words, *more in commands:
         output = eventually(partial(cli, words, *more, exit_code=exit_code), 30)

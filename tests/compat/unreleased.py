@@ -15,7 +15,6 @@ from rustdoc import Api, Item
 from workspace import TARGET, Build
 
 LIST = ROOT / "tests/compat/surface/unreleased.txt"
-OMITTED = LIST.parent / "680fe25b/rust-omitted.txt"
 HEADER = "# The stable Rust items that the next release adds. `make lint-api WRITE=1` writes this list.\n"
 # With the same options as `make lint`, Cargo only reports the files that it already has.
 CLIPPY = "clippy --locked --all-targets --message-format=json-render-diagnostics -- -D warnings"
@@ -63,7 +62,7 @@ def additions(api: Api) -> tuple[set[str], set[str]]:
         added |= {path + suffix for suffix in members(item) if (key, suffix) not in released_members}
         if item.kind == "enum" and item.is_exhaustive and key not in released:
             exhaustive.add(path)
-    return added - set(OMITTED.read_text().splitlines()), exhaustive
+    return added, exhaustive
 
 
 def check(api: Api, write: bool) -> list[str]:

@@ -24,8 +24,10 @@ import records
 import recovery
 import refusals
 import removals
+import signatures
 from harness import (
     REPLICAS,
+    WITH_DEEDS,
     WITH_PROPOSALS,
     WITH_PUBLISHED_KEYS,
     WITH_REMOVALS,
@@ -173,6 +175,7 @@ def check_upgrade(cluster: Cluster, old: Cli, new: Cli) -> None:
     if old.protocol >= WITH_REMOVALS:
         removals.create(old)
         removed = removals.read(old)
+    signed = signatures.create(old) if old.protocol >= WITH_DEEDS else None
     eventually(lambda: old("backup --dir replica-3 --out backup"))
 
     writers: list[Writer] = []
@@ -193,6 +196,10 @@ def check_upgrade(cluster: Cluster, old: Cli, new: Cli) -> None:
         owners.check_keys(old, owner, "192.0.2.22")
     if removed:
         removals.check(new, removed)
+    if signed:
+        for cli in (old, new):
+            signatures.check(cli, signed)
+        signatures.extend(old, signed)
     step("the old client reads the result of each request that ends access")
     access.check(old, new)
     proposals.check(old, new)

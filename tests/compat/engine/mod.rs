@@ -72,6 +72,11 @@ async fn an_engine_cluster_of_680fe25b_keeps_its_rows_keys_and_receipts() {
     check_cluster("680fe25b", 3).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_engine_cluster_of_e28d6614_keeps_its_rows_keys_and_receipts() {
+    check_cluster("e28d6614", 3).await;
+}
+
 /// `version` is the engine's protocol version in the archive.
 async fn check_cluster(release: &str, version: u16) {
     let _reserved = reserve_addresses().await;
