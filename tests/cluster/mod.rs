@@ -26,6 +26,7 @@ mod proposals;
 mod proxies;
 mod round_trips;
 mod secret_files;
+mod slow_member;
 mod status;
 mod tokens;
 mod trust;

@@ -156,6 +156,9 @@ fixed_bugs! {
     /// Each tick repeats the blocks and requests that are still in flight, which floods a slow link.
     RetriesUnpaced
         => a_slow_link_carries_little_more_than_a_fast_one,
+    /// A member that orders but does not sign lets the fast members outrun a slow one, so signing stalls.
+    OrderingOutrunsSigners
+        => signing_continues_while_a_faulty_member_outruns_a_slow_one,
     /// State sync discards late answers, so it never ends on a slow link.
     LateChunksDiscarded
         => late_answers_complete_a_sync_and_are_not_requested_twice,

@@ -21,6 +21,7 @@ impl<H: Host> Replica<H> {
             match effect {
                 order::Effect::Store(block) => {
                     self.peer_budgets.charge_payload(self.members[block.author().index()], block.payload().len());
+                    self.backpressure.charge(block.bytes().len());
                     self.note_operations(&block);
                     performed.push(Effect::Write(Batch { blocks: vec![stored(&block)], ..Batch::default() }));
                 }
@@ -36,8 +37,9 @@ impl<H: Host> Replica<H> {
                     performed.push(Effect::Persist { batch, round });
                 }
                 order::Effect::Broadcast(block) => {
+                    self.backpressure.charge(block.bytes().len());
                     self.note_operations(&block);
-                    performed.push(Effect::Broadcast(PeerMessage::Block(block.bytes().to_vec())));
+                    performed.extend(self.send_new_block(&block));
                 }
                 order::Effect::Send { to, block } => {
                     let message = PeerMessage::Block(block.bytes().to_vec());

@@ -110,7 +110,11 @@ impl<H: Host> Replica<H> {
         if !self.peer_budgets.may_fetch(from, answer.lookups(), deep) {
             return Vec::new();
         }
-        let allowed = self.pacer.answer_window(from).open(above);
+        // A peer that reports being behind knows that there is more to fetch, and would drop the last block.
+        if let BlocksAnswer::Rounds { last, .. } = &mut answer {
+            last.take_if(|block| !self.backpressure.lag.admits(from, block.len()));
+        }
+        let allowed = self.pacer.open_answer(from, above);
         let was_shortened = self.shorten(&mut answer, above, allowed);
         self.pacer.answer_window(from).answered(was_shortened);
         let closing = if refs.is_empty() { self.closing_blocks(from, above) } else { None };

@@ -300,6 +300,11 @@ impl Heads {
         self.agreed
     }
 
+    /// Whether a head that this replica has signed lacks the shares of others.
+    pub fn awaits_shares(&self) -> bool {
+        self.pending.iter().any(|pending| pending.share.is_some())
+    }
+
     pub fn checkpoint(&self) -> Option<&SignedHead> {
         self.checkpoint.as_ref()
     }

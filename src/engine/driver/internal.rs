@@ -24,3 +24,13 @@ pub fn prune_below<H: crate::Host>(replica: &mut crate::Replica<H>, cutoff: u64,
 pub fn first_round<H: crate::Host>(replica: &crate::Replica<H>) -> u64 {
     replica.heads.pruned()
 }
+
+/// The peers for which `replica` slows consensus, because signing or an epoch change needs them and they lag.
+pub fn awaited_peers<H: crate::Host>(replica: &crate::Replica<H>) -> torrens_core::committee::ReplicaSet {
+    replica.backpressure.awaited()
+}
+
+/// Makes a simulated Byzantine `replica` ignore lagging peers.
+pub fn disable_backpressure<H: crate::Host>(replica: &mut crate::Replica<H>) {
+    replica.backpressure.is_disabled = true;
+}

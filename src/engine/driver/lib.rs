@@ -28,6 +28,7 @@
 #![forbid(unsafe_code)]
 
 mod admitting;
+mod backpressure;
 mod deciding;
 mod effect;
 mod epoch_catch_up;

@@ -69,8 +69,10 @@ pub const MAX_VAIN_BYTES: usize = 1024 * 1024;
 pub const MIN_VAIN_BYTES: usize = 4 * 1024;
 /// Bytes of blocks collected for the answer to one fetch: half of the largest answer, so that one more block fits.
 pub const FETCH_ANSWER: usize = MAX_BLOCKS_ANSWER / 2;
-/// Rounds of blocks in the first answer after a lost one: about 20 KiB with four members and no payloads.
-pub(crate) const FIRST_ANSWER_ROUNDS: usize = 16;
+/// Rounds of blocks in the first answer to a peer, and after a lost one: about 5 KiB with four members and no payloads.
+pub(crate) const FIRST_ANSWER_ROUNDS: usize = 4;
+/// Ticks that an answer should take: more than a round trip, but not so long that its recipient asks a second peer.
+pub(crate) const ANSWER_TICKS: std::ops::Range<u64> = 4..RANGE_HEDGE_TICKS + 2;
 /// The same after several links have broken. The second round names the blocks that are missing from the first.
 pub(crate) const MIN_ANSWER_ROUNDS: usize = 2;
 /// Blocks from one peer that are verified per tick without entering the graph, because they are invalid, over a limit
@@ -185,3 +187,36 @@ pub(crate) const MAX_ECHO_TICKS: u64 = 120;
 pub(crate) const MAX_ANSWER_TICKS: u64 = 480;
 /// Ticks of a link's delay that distance can explain.
 pub(crate) const MAX_DISTANCE_TICKS: u64 = 4;
+
+// --- Waiting for a lagging member ---
+
+/// Ticks without progress of the oldest work after which it has stalled: 5 s, several times what a step takes at full load.
+pub(crate) const STALL_TICKS: u64 = 20;
+/// Rounds that must also have passed. A step of key generation takes three commits, or about 25 rounds.
+pub(crate) const STALL_ROUNDS: u64 = 36;
+/// The same for signatures. One without an ECDSA presignature takes up to 75 if spare dealers step in.
+pub(crate) const SIGNING_STALL_ROUNDS: u64 = 96;
+/// A step that has taken this many times as long needs only that fraction of the rounds. A faulty member can slow them.
+pub(crate) const SLOW_STALL_FACTOR: u64 = 3;
+/// Ticks of an epoch change after which the members wait for its newcomers: 5 minutes, in which most copy the state.
+pub(crate) const NEWCOMER_STALL_TICKS: u64 = 1200;
+/// Rounds by which a member's last block must trail for a wait to start. Scheduling alone causes less.
+pub(crate) const LAGGING_ROUNDS: u64 = 2 * CATCH_UP_ROUNDS;
+/// Rounds by which it may trail during a wait. Its share of a state root should arrive within [`HEADS_PER_PEER`] heads.
+pub(crate) const IN_STEP_ROUNDS: u64 = 3;
+/// Ticks of silence after which a peer counts as down: 10 s.
+pub(crate) const REACHABLE_TICKS: u64 = 40;
+/// Bytes of blocks per tick while a needed peer lags, divided by the square of the number of members: 16 KiB/s with four.
+pub(crate) const WAITING_BYTES_PER_TICK_FACTOR: usize = 256;
+/// The same while that peer is catching up and key generation has stalled: 1 KiB/s with four.
+pub(crate) const URGENT_BYTES_PER_TICK_FACTOR: usize = 16;
+/// The longest delay of a block, in ticks: 30 s, in which the minimum bandwidth carries the largest blocks of all members.
+pub(crate) const MAX_BLOCK_DELAY_TICKS: u64 = 120;
+/// Ticks for which a wait outlasts the stall: 15 s.
+pub(crate) const WAITING_LINGER_TICKS: u64 = 60;
+/// Bytes of requests after which a waiting replica adds no further one to a block.
+pub(crate) const WAITING_REQUEST_BYTES: usize = 16 * 1024;
+/// [`IDLE_BYTES_PER_TICK`] of a waiting replica: 16 KiB/s. The full rate would fill a link of the minimum bandwidth.
+pub(crate) const WAITING_IDLE_BYTES_PER_TICK: usize = IDLE_BYTES_PER_TICK / 16;
+/// Ticks for which a replica is behind before it reports that, and between its reports: 2 s, or several round trips.
+pub(crate) const LAG_REPORT_TICKS: u64 = 8;

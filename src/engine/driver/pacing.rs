@@ -100,6 +100,12 @@ impl Pacer {
         link.answers.restart();
     }
 
+    /// The rounds of blocks that the answer to `peer`, which has those up to `above`, may have.
+    pub fn open_answer(&mut self, peer: ReplicaId, above: u64) -> usize {
+        let tick = self.tick;
+        self.answer_window(peer).open(above, tick)
+    }
+
     pub fn answer_window(&mut self, peer: ReplicaId) -> &mut AnswerWindow {
         &mut self.link(peer).answers
     }
@@ -108,6 +114,11 @@ impl Pacer {
     pub fn received(&mut self, peer: ReplicaId, size: usize) {
         let tick = self.tick;
         self.link(peer).backlog.received(size, tick);
+    }
+
+    /// Ticks since the last message from `peer`.
+    pub fn silent_ticks(&self, peer: ReplicaId) -> u64 {
+        self.tick - self.links.get(&peer).map_or(0, |link| link.backlog.heard())
     }
 
     /// Records an echo, and returns whether it is new.

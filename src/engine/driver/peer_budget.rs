@@ -21,7 +21,7 @@ use crate::limits::{
     COST_OF_DEEP_FETCH, FORWARDED_BURST_US, FORWARDED_PER_TICK_US, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST,
     MAX_DISTRUST_TICKS, MAX_FETCH_COST, MAX_FORWARDED_CHECKS, MAX_HEADS_HEARD, MAX_IDLE_BYTES, MAX_OWED_FOR_FORWARDED,
     MAX_PAYLOAD, MAX_STARTUP_ANSWERS, MAX_USELESS_DEBT, MAX_VAIN_BYTES, MAX_VAIN_CHECKS, MIN_VAIN_BYTES,
-    TICKS_FOR_FORWARDED_IN_VAIN,
+    TICKS_FOR_FORWARDED_IN_VAIN, WAITING_IDLE_BYTES_PER_TICK,
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
@@ -94,6 +94,8 @@ pub struct PeerBudgets {
     dropped: ReplicaSet,
     /// The peers that were ever asked for dropped blocks. A later round does not show that the answer has arrived.
     refetched: ReplicaSet,
+    /// The useless payload that each tick repays.
+    idle_bytes_per_tick: usize,
 }
 
 impl PeerBudgets {
@@ -105,7 +107,13 @@ impl PeerBudgets {
             throttled: ReplicaSet::EMPTY,
             dropped: ReplicaSet::EMPTY,
             refetched: ReplicaSet::EMPTY,
+            idle_bytes_per_tick: IDLE_BYTES_PER_TICK,
         }
+    }
+
+    /// Accepts less useless payload while the replica [waits](crate::backpressure) for a peer that must fetch it too.
+    pub fn set_waiting(&mut self, is_waiting: bool) {
+        self.idle_bytes_per_tick = if is_waiting { WAITING_IDLE_BYTES_PER_TICK } else { IDLE_BYTES_PER_TICK };
     }
 
     /// Whether a block from `from` may be checked. The check counts as useless unless [`Self::was_useful`] follows.
@@ -282,7 +290,7 @@ impl PeerBudgets {
         let cap = MAX_IDLE_BYTES + if FixedBug::StallWaivesJunk.is_planted() { 0 } else { MAX_PAYLOAD };
         for (Work { idle_bytes, .. }, uncharged) in self.work.iter_mut().zip(&self.uncharged) {
             let left = if stalled { (*idle_bytes).min(cap + uncharged) } else { *idle_bytes };
-            *idle_bytes = left.saturating_sub(IDLE_BYTES_PER_TICK);
+            *idle_bytes = left.saturating_sub(self.idle_bytes_per_tick);
         }
         std::mem::replace(&mut self.dropped, ReplicaSet::EMPTY)
     }

@@ -71,6 +71,8 @@ pub struct Pool<P: Placement> {
     large_due: Option<Digest>,
     /// The tick until which large requests are paced for the sake of small ones.
     paced_until: u64,
+    /// See [`Self::throttle`].
+    is_throttled: bool,
     budgets: Budgets,
     /// The requests that draw on each quota.
     claims: BTreeMap<P::Quota, Claims>,
@@ -173,6 +175,7 @@ impl<P: Placement> Pool<P> {
             large_credit: MAX_OPERATION,
             large_due: None,
             paced_until: 0,
+            is_throttled: false,
             budgets: Budgets::default(),
             committee,
             seat,
@@ -220,6 +223,11 @@ impl<P: Placement> Pool<P> {
     /// Updates the budgets after a commit.
     pub fn set_budget(&mut self, budgets: Budgets) {
         self.budgets = budgets;
+    }
+
+    /// Keeps blocks small, and paces large requests, while the replica [waits](crate::backpressure) for a peer.
+    pub(crate) fn throttle(&mut self, is_throttled: bool) {
+        self.is_throttled = is_throttled;
     }
 
     /// Records that a block contains a request of this size.

@@ -56,7 +56,10 @@ impl<H: Host> Replica<H> {
         self.answer_assignments();
         self.take_part_in_ecdsa(fresh, jobs);
         self.compare_clocks();
-        let Some(round) = self.order.next_round().filter(|_| self.is_due(now)) else { return effects };
+        let Some(round) = self.order.next_round().filter(|_| self.is_due(now) && !self.delays_block()) else {
+            return effects;
+        };
+        self.backpressure.proposed();
         self.held_back = !self.held_back && self.is_previous_round_stale(now);
         let payload = if self.held_back { PayloadOf::<H>::default() } else { self.payload(round, fresh) };
         let proposed = self.order.propose(now, &payload.to_bytes()).into_iter().collect();

@@ -1,5 +1,6 @@
 //! Dispatches the messages of peers. Expensive checks are limited for each peer ([`crate::peer_budget`]).
 
+use crate::backpressure::lag::Report;
 use crate::heads::SignedHead;
 use crate::host::PayloadOf;
 use crate::limits::COST_OF_FORWARDED_ENVELOPE;
@@ -108,7 +109,10 @@ impl<H: Host> Replica<H> {
             PeerMessage::StateAnswer { height, part, bytes } => {
                 self.drive_sync(|sync, peers| sync.receive(from, height, part, &bytes, peers))
             }
-            PeerMessage::StateRefusal { height } if is_probe(height) => self.receive_echo(from, height),
+            PeerMessage::StateRefusal { height } if is_probe(height) => match Report::of_height(height) {
+                Some(report) => self.receive_lag_report(from, report),
+                None => self.receive_echo(from, height),
+            },
             PeerMessage::StateRefusal { height } => self.drive_sync(|sync, peers| sync.refused(from, height, peers)),
             PeerMessage::Ceremony(bytes) => self.receive_recovery(from, &bytes),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 
+use crate::backpressure::Backpressure;
 use crate::deciding::Deciding;
 use crate::epoch_catch_up::CatchUp;
 use crate::handover::Credentials;
@@ -102,6 +103,7 @@ pub struct Replica<H: Host> {
     /// The work that each peer may still cause until the next tick.
     pub(crate) peer_budgets: PeerBudgets,
     pub(crate) pacer: Pacer,
+    pub(crate) backpressure: Backpressure,
     /// The highest complete round at the last tick.
     pub(crate) round_at_tick: Option<u64>,
     /// The cluster has activated a protocol version that this release does not support.
@@ -116,15 +118,17 @@ impl<H: Host> Replica<H> {
         self.heads.diverged() || self.is_outdated || self.needs_reload() || self.superseded_by().is_some()
     }
 
-    /// Sends clients' requests that have not been ordered to all other members, which may be able to propose them.
+    /// Sends clients' requests that have not been ordered to the other members, which may be able to propose them.
     pub(crate) fn forward(&self, operations: impl IntoIterator<Item = (Kind<H::Place>, Arc<[u8]>)>) -> Effects<H> {
         let mut effects = Vec::new();
+        // A member that lags proposes nothing soon, and needs its link for blocks.
+        let recipients: ReplicaSet = self.other_members().filter(|peer| !self.spares_link_of(*peer)).collect();
         for (kind, bytes) in operations {
             let message = match kind {
                 Kind::Operation { .. } => PeerMessage::Operation(bytes.to_vec()),
                 Kind::Envelope { .. } => PeerMessage::Envelope(bytes.to_vec()),
             };
-            effects.extend(self.other_members().map(|to| Effect::Send { to, message: message.clone() }));
+            effects.extend(recipients.iter().map(|to| Effect::Send { to, message: message.clone() }));
         }
         effects
     }

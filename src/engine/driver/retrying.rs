@@ -1,11 +1,12 @@
 //! What a replica sends again on a new link and at each tick. [`crate::pacing`] withholds what is still in flight.
 
+use crate::limits::KEPT_ROUNDS;
 use crate::pacing::Urgency;
 use crate::pacing::probe::Mark;
 use crate::peer_budget::Activity;
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
-use torrens_order as order;
+use torrens_order::{self as order, VerifiedBlock};
 use torrens_state::message::PeerMessage;
 
 impl<H: Host> Replica<H> {
@@ -13,6 +14,7 @@ impl<H: Host> Replica<H> {
     pub fn connected(&mut self, peer: ReplicaId) -> Effects<H> {
         self.linked.insert(peer);
         self.pacer.connected(peer);
+        self.backpressure.lag.connected(peer);
         self.peer_budgets.connected(peer);
         let mut effects = Vec::from_iter(self.ask_startup(peer));
         effects.extend(self.heads.offer_head(peer));
@@ -31,10 +33,12 @@ impl<H: Host> Replica<H> {
         if self.is_over() {
             return Vec::new();
         }
+        self.watch_stalls();
         let round = self.order.quorum_round();
         let activity = Activity {
             round,
-            previous_round: self.round_at_tick.replace(round),
+            // A round that this replica delays on purpose has lost no message.
+            previous_round: self.round_at_tick.replace(round).filter(|_| !self.delays_block()),
             is_unfinished: self.order.unfinished(),
             is_due: self.is_due(self.clock),
         };
@@ -51,6 +55,7 @@ impl<H: Host> Replica<H> {
         let operations = self.pool.forward();
         let mut effects = std::mem::take(&mut self.queued);
         effects.extend(self.unless_in_flight(self.forward(operations)));
+        effects.extend(self.exchange_lag());
         effects.extend(self.next_rsa_job());
         effects.extend(self.fence_on_tick());
         if self.sync.is_some() {
@@ -69,14 +74,23 @@ impl<H: Host> Replica<H> {
 
     fn repeat_block(&mut self) -> Effects<H> {
         let Some(block) = self.order.own_last_block() else { return Vec::new() };
-        let peers = self.linked.union(self.other_members().collect());
-        let due: ReplicaSet =
+        let peers = self.peers();
+        let due =
             peers.iter().filter(|peer| self.pacer.repeats_block(*peer, block.round(), block.bytes().len())).collect();
+        self.send_block(block, due)
+    }
+
+    /// The other members, and the observers that have had a link.
+    pub(crate) fn peers(&self) -> ReplicaSet {
+        self.linked.union(self.other_members().collect())
+    }
+
+    pub(crate) fn send_block(&self, block: &VerifiedBlock, recipients: ReplicaSet) -> Effects<H> {
         let message = || PeerMessage::Block(block.bytes().to_vec());
-        if due == peers {
+        if recipients == self.peers() {
             return vec![Effect::Broadcast(message())];
         }
-        due.iter().map(|to| Effect::Send { to, message: message() }).collect()
+        recipients.iter().map(|to| Effect::Send { to, message: message() }).collect()
     }
 
     fn retry_fetches(&mut self, dropped: ReplicaSet) -> Effects<H> {
@@ -105,8 +119,15 @@ impl<H: Host> Replica<H> {
         // A signed head or a dropped block can show that there is more to fetch than the peer's blocks have shown.
         let follows_blocks = urgency == Urgency::Retry || urgency == Urgency::First && self.order.is_behind();
         let urgency = if self.is_unproven() { Urgency::Speculative } else { urgency };
+        // Peers add only recent ancestors to a named block, so a distant one would arrive long before it is of use.
+        let horizon = if self.order.is_behind() { self.order.quorum_round() + KEPT_ROUNDS } else { u64::MAX };
         let request = |effect| {
-            let order::Effect::Fetch { from, refs, above } = effect else { return None };
+            let order::Effect::Fetch { from, mut refs, above } = effect else { return None };
+            let is_range = refs.is_empty();
+            refs.retain(|block| block.round <= horizon);
+            if refs.is_empty() && !is_range {
+                return None;
+            }
             let to = self.peer_at(from)?;
             let goal = Some(self.order.seen(from)).filter(|seen| follows_blocks && *seen > above);
             Some(Effect::Send { to, message: self.pacer.fetch(to, &refs, above, goal, urgency)? })

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 
+use crate::backpressure::Backpressure;
 use crate::deciding::Deciding;
 use crate::epoch_catch_up::CatchUp;
 use crate::handover::{outlasts_epoch, seat_in_order};
@@ -197,6 +198,7 @@ impl<H: Host> Replica<H> {
             clock: Timestamp::default(),
             peer_budgets: PeerBudgets::new(MAX_REPLICAS),
             pacer: Pacer::default(),
+            backpressure: Backpressure::default(),
             round_at_tick: None,
             is_outdated: false,
             is_retired: false,
@@ -283,6 +285,7 @@ impl<H: Host> Replica<H> {
         self.learn_head_keys(&before.heads.keyring().chain);
         self.heads.inherit_witnesses(before.heads);
         self.fence = before.fence.inherited();
+        self.backpressure.lag = before.backpressure.lag;
         // The links stayed up while blocks were dropped, so no peer sends its last one at once.
         self.peer_budgets.mark_dropped(self.other_members().collect());
         self.update_floor();

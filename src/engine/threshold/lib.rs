@@ -22,6 +22,7 @@
 
 mod aborts;
 pub mod assign;
+mod backlog;
 pub mod blind;
 mod bugs;
 pub mod bulk;

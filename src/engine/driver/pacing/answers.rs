@@ -1,41 +1,53 @@
 //! Sizes the answers to a peer's requests for blocks.
 //!
-//! A link that breaks loses the whole answer in flight. If the peer has made no progress when it reconnects, answers
-//! start small and then double, as in TCP's slow start. Otherwise they keep their size, which wastes less bandwidth.
-//! Every release asks again for what an answer leaves out.
+//! A link that breaks loses the whole answer in flight, and a long answer holds up all other messages. Answers therefore
+//! start small, as in TCP's slow start. They double while the peer takes them in quickly, and halve if it is slow or its link
+//! breaks without progress. Every release asks again for what an answer leaves out.
 
-use crate::limits::{FIRST_ANSWER_ROUNDS, MIN_ANSWER_ROUNDS};
+use crate::limits::{ANSWER_TICKS, FIRST_ANSWER_ROUNDS, MIN_ANSWER_ROUNDS};
 
 /// It counts rounds, because the sizes of stored blocks are unknown when an answer is planned.
 pub(crate) struct AnswerWindow {
     rounds: usize,
-    /// The round that the peer had reached at the last answer, and that answer's window.
-    last: Option<(u64, usize)>,
+    last: Option<Answer>,
     is_new_link: bool,
+}
+
+/// The first answer since the peer last made progress.
+#[derive(Clone, Copy)]
+struct Answer {
+    /// The round that the peer had reached.
+    above: u64,
+    tick: u64,
+    was_shortened: bool,
 }
 
 impl Default for AnswerWindow {
     fn default() -> Self {
-        Self { rounds: usize::MAX, last: None, is_new_link: false }
+        Self { rounds: FIRST_ANSWER_ROUNDS, last: None, is_new_link: false }
     }
 }
 
 impl AnswerWindow {
     /// The window for a peer that asks for blocks `above` this round.
-    pub fn open(&mut self, above: u64) -> usize {
-        if std::mem::take(&mut self.is_new_link)
-            && let Some((_, lost)) = self.last.filter(|(reached, _)| above <= *reached)
-        {
-            self.rounds = (lost / 2).clamp(MIN_ANSWER_ROUNDS, FIRST_ANSWER_ROUNDS);
+    pub fn open(&mut self, above: u64, tick: u64) -> usize {
+        let is_new_link = std::mem::take(&mut self.is_new_link);
+        if let Some(last) = self.last.take_if(|last| is_new_link || above != last.above) {
+            let took = tick - last.tick;
+            if is_new_link && above <= last.above {
+                self.rounds = (self.rounds / 2).clamp(MIN_ANSWER_ROUNDS, FIRST_ANSWER_ROUNDS);
+            } else if last.was_shortened && took >= ANSWER_TICKS.end {
+                self.rounds = (self.rounds / 2).max(MIN_ANSWER_ROUNDS);
+            } else if last.was_shortened && took < ANSWER_TICKS.start && above > last.above {
+                self.rounds = self.rounds.saturating_mul(2);
+            }
         }
-        self.last = Some((above, self.rounds));
+        self.last.get_or_insert(Answer { above, tick, was_shortened: false });
         self.rounds
     }
 
     pub fn answered(&mut self, was_shortened: bool) {
-        if was_shortened {
-            self.rounds = self.rounds.saturating_mul(2);
-        }
+        self.last.iter_mut().for_each(|last| last.was_shortened |= was_shortened);
     }
 
     /// Handles a new link. The last answer may have been too large for the old one.
@@ -49,12 +61,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn answers_take_seconds_on_any_link() {
+        for rounds_per_tick in [1, 10, 1000] {
+            let mut window = AnswerWindow::default();
+            let mut reached = 0;
+            for answer in 0..30 {
+                let rounds = window.open(reached, reached / rounds_per_tick) as u64;
+                window.answered(true);
+                reached += rounds;
+                assert!(answer < 20 || ANSWER_TICKS.contains(&(rounds / rounds_per_tick)), "{rounds} rounds");
+            }
+        }
+    }
+
+    #[test]
     fn answers_shrink_until_they_fit_and_then_use_a_third_of_each_link() {
         for capacity in MIN_ANSWER_ROUNDS..1000 {
             let (mut window, mut reached) = (AnswerWindow::default(), 0);
             for link in 0..8 {
                 let mut delivered = 0;
-                while let rounds = window.open(reached)
+                while let rounds = window.open(reached, 0)
                     && rounds <= capacity - delivered
                 {
                     (delivered, reached) = (delivered + rounds, reached + rounds as u64);

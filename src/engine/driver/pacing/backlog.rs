@@ -30,6 +30,10 @@ impl Backlog {
         *self = Self { distance: self.distance, ..Self::default() };
     }
 
+    pub fn heard(&self) -> u64 {
+        self.heard
+    }
+
     pub fn probed(&mut self, mark: Mark, tick: u64) {
         self.sample.get_or_insert(Sample { mark, tick, bytes: 0 });
     }

@@ -52,7 +52,9 @@
 use std::collections::BTreeSet;
 
 use super::{Claims, Kind, Placement, Pool, Rivals, Standing};
-use crate::limits::{LARGE_OPERATION, MAX_HOLDING_BYTES, MAX_OPERATION, MAX_SEALED_PER_BLOCK, REPROPOSE_ROUNDS};
+use crate::limits::{
+    LARGE_OPERATION, MAX_HOLDING_BYTES, MAX_OPERATION, MAX_SEALED_PER_BLOCK, REPROPOSE_ROUNDS, WAITING_REQUEST_BYTES,
+};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::time::Timestamp;
@@ -105,7 +107,7 @@ impl<P: Placement> Pool<P> {
         let holds = self.bytes <= MAX_HOLDING_BYTES;
         let (mut in_block, mut with_rival) = (BTreeSet::new(), self.with_rival(round));
         (self.is_idle, self.is_held, self.room_from) = (true, false, Timestamp(u64::MAX));
-        if self.budgets.available.is_some() && self.tick >= self.paced_until {
+        if self.budgets.available.is_some() && self.tick >= self.paced_until && !self.is_throttled {
             self.large_credit = MAX_OPERATION;
         }
         // The remaining budget, the lane that was served last, and the lane to resume with once the budget allows.
@@ -171,7 +173,7 @@ impl<P: Placement> Pool<P> {
             self.is_idle = false;
             // If this block has no room for it, another lane must not claim the credit before the next one.
             self.large_due = self.large_due.or(Some(*digest).filter(|_| is_large && last_taken != Some(*turn)));
-            if budget == 0 {
+            if budget == 0 || self.is_throttled && size >= WAITING_REQUEST_BYTES {
                 if last_taken == Some(*turn) {
                     continue;
                 }

@@ -2,7 +2,7 @@
 
 use super::events::{Event, Input, Timer, enqueue};
 use super::shell::{advance, perform};
-use super::{Backup, Launched, NodeId, Simulator, TICK};
+use super::{Backup, Launched, NodeId, Role, Simulator, TICK};
 use crate::delays::{MS, Micros};
 use crate::faults::cut_power;
 use torrens_driver::Replica;
@@ -129,6 +129,9 @@ fn end_process<S: Simulator>(sim: &mut S, id: NodeId) -> Option<Replica<S::Host>
 pub(super) fn launch<S: Simulator>(sim: &mut S, id: NodeId) -> Option<Launched<S::Host>> {
     let (mut replica, effects) = sim.launch(id).map_err(|error| fail_to_launch(sim, id, error)).ok()?;
     let node = sim.node(id);
+    if node.role != Role::Correct {
+        torrens_driver::internal::disable_backpressure(&mut replica);
+    }
     node.membership.iter().for_each(|membership| replica.trust_membership(membership));
     // As a server does, a node ignores the option while its directory shows a later epoch than its database.
     if node.skips_startup_check && node.membership.as_ref().is_none_or(|it| it.epoch <= replica.machine().epoch()) {

@@ -133,6 +133,10 @@ impl<L: Label> Tasks<L> {
         self.queues.values().map(|queue| queue.unsigned).sum()
     }
 
+    pub fn oldest_unsigned(&self) -> Option<(TaskId, u32)> {
+        self.tasks.iter().find_map(|(id, task)| task.unsigned(*id).next()).map(|Item(id, index)| (id, index))
+    }
+
     /// `None` if the message is signed or its task was cancelled.
     pub(super) fn message(&self, Item(id, index): Item) -> Option<&[u8]> {
         self.tasks.get(&id).filter(|task| !task.signatures.contains_key(&index))?.messages.as_ref()?.get(index as usize)

@@ -166,6 +166,11 @@ impl<L: Label> Key<L> {
         self.header.selection.is_some()
     }
 
+    /// Whether a quorum has confirmed its shares.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.header.is_ready
+    }
+
     pub fn status(&self) -> KeyStatus {
         let present = if self.is_selected() { self.holders() } else { self.enrolled().collect() };
         let missing = self.committee().everybody().difference(present);

@@ -8,13 +8,11 @@ use super::Cluster;
 use super::hooks::Event;
 use crate::check::Sight;
 use crate::delays::{MS, Micros};
-use crate::limits::ACCEPT_WINDOW;
 use crate::operation::{Act, Submitted};
 use crate::stream::Stream;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_driver::recovery::stored_progress;
 use torrens_harness::world::Stop;
 use torrens_registry::directory::operation::{Operation, SignedOperation};
 use torrens_registry::protocol::envelope;
@@ -132,23 +130,11 @@ impl Cluster {
             return;
         }
         while self.owners.active.len() < self.owners.concurrent {
-            if self.outruns_slow_link() {
-                self.count("load paused for a slow link");
-                break;
-            }
             self.add_owner(self.owners.acts.clone());
         }
         let mut owners = std::mem::take(&mut self.owners.active);
         owners.retain_mut(|owner| self.poll_owner(owner));
         self.owners.active = owners;
-    }
-
-    /// Whether an epoch change is waiting while the load has left a slow replica so far behind that it drops new blocks. The
-    /// change may need that replica, whose link cannot carry both the backlog and an endless load.
-    fn outruns_slow_link(&self) -> bool {
-        let Some((slow, _)) = self.features.slow_links.filter(|_| self.phase().is_some()) else { return false };
-        let reached = stored_progress(&self.node(ReplicaId(slow as u8)).store).map_or(0, |progress| progress.round);
-        self.newest().is_some_and(|machine| machine.progress().round > reached + ACCEPT_WINDOW)
     }
 
     /// Returns whether the owner has more to do.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use prometheus_client::registry::Registry;
 
+use super::backpressure;
 use crate::limits::{INTRODUCTION_LEAD_S, PARENT_PATIENCE_S};
 use crate::node::api::Api;
 use crate::node::process::clock;
@@ -45,6 +46,7 @@ impl Api {
             .chain(self.core.retained_log().and_then(limited_log))
             .chain(self.jobs.divergence.finding())
             .chain(suspended)
+            .chain(backpressure::findings(self.jobs.awaited(), snapshot.configuration()))
             .chain(full_crl(snapshot.revocations.unlisted()))
             .chain(expired_epoch_change(&snapshot))
             .chain(self.key_shares(&snapshot))

@@ -7,12 +7,14 @@ use std::time::Instant;
 
 use super::disk::Disk;
 use super::stalls::Monitor;
-use super::startup_wait;
+use super::{backpressure, startup_wait};
 use crate::limits::JOB_LOG_INTERVAL;
 use crate::node::divergence::Divergence;
 use crate::node::maintenance::backup::Freshness;
 use torrens_client::report::jobs::{Job, Kind};
+use torrens_core::committee::ReplicaSet;
 use torrens_driver::StartupWait;
+use torrens_driver::internal::awaited_peers;
 use torrens_machine::host::Replica;
 use torrens_registry::protocol::progress::Progress;
 use torrens_registry::signing::ecdsa;
@@ -33,6 +35,7 @@ pub struct Jobs {
 struct State {
     has_joined: bool,
     startup_wait: Option<StartupWait>,
+    awaited: ReplicaSet,
     executed: Executed,
     jobs: BTreeMap<Id, Underway>,
 }
@@ -89,6 +92,10 @@ impl Jobs {
         if std::mem::replace(&mut state.startup_wait, wait) != wait {
             startup_wait::log(wait, machine.configuration());
         }
+        let awaited = awaited_peers(replica);
+        if std::mem::replace(&mut state.awaited, awaited) != awaited {
+            backpressure::log(awaited, machine.configuration());
+        }
         state.has_joined |= replica.is_voting() && replica.absence().is_none();
         let is_over = |(kind, zone): &&Id| {
             let is_ours = matches!(kind, Kind::Signing | Kind::Copying);
@@ -117,6 +124,11 @@ impl Jobs {
 
     pub(crate) fn startup_wait(&self) -> Option<StartupWait> {
         self.state().startup_wait
+    }
+
+    /// The lagging peers for which this replica slows consensus.
+    pub(crate) fn awaited(&self) -> ReplicaSet {
+        self.state().awaited
     }
 
     pub fn executed(&self) -> Executed {

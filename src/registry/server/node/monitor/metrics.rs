@@ -103,6 +103,7 @@ pub fn render(api: &Api) -> String {
     certificates(&mut registry, &snapshot, &health);
     authorities::register_metrics(&mut registry, &snapshot, &health);
     super::findings::register_metrics(&mut registry, &api.findings());
+    super::backpressure::register_metrics(&mut registry, api.jobs.awaited(), snapshot.configuration());
     primaries(&mut registry, &health.primaries);
     requests(&mut registry, api);
     encode(&registry) + &report::jobs::metrics(&api.jobs.list())

@@ -1,5 +1,6 @@
 //! Health reports and metrics.
 
+mod backpressure;
 pub(crate) mod disk;
 pub(crate) mod findings;
 pub(crate) mod health;

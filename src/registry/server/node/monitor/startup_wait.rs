@@ -1,7 +1,7 @@
 //! Names the members that a starting replica waits for.
 
 use torrens_client::internal::Condition;
-use torrens_core::committee::ReplicaId;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_driver::StartupWait;
 use torrens_machine::host::Absence;
 use torrens_registry::governance::Configuration;
@@ -19,7 +19,7 @@ pub(crate) fn explain(absence: Absence, wait: Option<StartupWait>, configuration
     let Some(wait) = wait.filter(|_| matches!(absence, Absence::Asking | Absence::Waiting(_))) else {
         return absence.to_string();
     };
-    let peers = list(wait, configuration);
+    let peers = list(wait.peers, configuration);
     if absence == Absence::Asking && wait.has_lost_blocks {
         format!(
             "this replica's disk was lost or rolled back, so it needs a quorum of members that kept their data. If too few \
@@ -35,14 +35,16 @@ pub(super) fn log(wait: Option<StartupWait>, configuration: &Configuration) {
     if let Some(wait) = wait.filter(|wait| wait.has_lost_blocks) {
         tracing::warn!(
             "the database was lost or restored, so requests about titles get status 503. Waiting for {}",
-            list(wait, configuration)
+            list(wait.peers, configuration)
         );
     }
 }
 
-/// Omits the members' own names, which could contain a phrase that clients recognize.
-fn list(wait: StartupWait, configuration: &Configuration) -> String {
-    let label =
-        |peer: ReplicaId| configuration.seat_of(peer).map_or(format!("peer {}", peer.0), |seat| seat.to_string());
-    wait.peers.iter().map(label).collect::<Vec<_>>().join(", ")
+pub(super) fn list(peers: ReplicaSet, configuration: &Configuration) -> String {
+    peers.iter().map(|peer| label(peer, configuration)).collect::<Vec<_>>().join(", ")
+}
+
+/// Omits the member's own name, which could contain a phrase that clients recognize.
+pub(super) fn label(peer: ReplicaId, configuration: &Configuration) -> String {
+    configuration.seat_of(peer).map_or(format!("peer {}", peer.0), |seat| seat.to_string())
 }

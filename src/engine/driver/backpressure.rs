@@ -1,0 +1,220 @@
+//! Slows consensus for a lagging member that signing needs. This is local policy, under every protocol version.
+//!
+//! Ordering and signing can use different quorums. A faulty member that proposes blocks but withholds its shares lets the
+//! fast members advance without a slow one. That member sends no shares while it is behind, so threshold ECDSA, state
+//! roots and epoch changes would stall for as long as the load exceeds its bandwidth.
+//!
+//! A replica therefore *waits* once such work has [stalled](stalls) while a reachable member lags. It then:
+//!
+//! - delays its next block until the laggard has caught up, or until the blocks since its last one would have passed at
+//!   [`bytes_per_tick`]. Every quorum contains correct replicas, so this also limits the faulty members' blocks;
+//! - proposes few requests in each block, and accepts less useless payload, so that the rounds that signing takes are small.
+//!
+//! The stall is the evidence that the laggard is needed, and a minority cannot cause one while a quorum of correct members
+//! keeps up. Lag alone has no effect, so a member gains nothing by feigning it. To consensus, a waiting replica is merely
+//! slow. No delay exceeds [`MAX_BLOCK_DELAY_TICKS`], so ordering continues even if the stall has another cause.
+//!
+//! [`lag`] keeps new blocks off the link of a replica that is catching up.
+
+pub(crate) mod lag;
+mod stalls;
+#[cfg(test)]
+mod tests;
+
+use self::lag::Lag;
+use self::stalls::{Kind, Stalls, Step};
+use crate::limits::{
+    IN_STEP_ROUNDS, LAGGING_ROUNDS, MAX_BLOCK_DELAY_TICKS, REACHABLE_TICKS, URGENT_BYTES_PER_TICK_FACTOR,
+    WAITING_BYTES_PER_TICK_FACTOR, WAITING_LINGER_TICKS,
+};
+use crate::{Effect, Effects, Host, Replica};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::FixedBug;
+use torrens_order::VerifiedBlock;
+use torrens_state::Machine;
+use torrens_state::epochs::Phase;
+use torrens_state::message::PeerMessage;
+use torrens_threshold::internal::{oldest_ecdsa_message, oldest_rsa_task, oldest_unfinished_sharing};
+
+#[derive(Default)]
+pub(crate) struct Backpressure {
+    stalls: Stalls,
+    wait: Option<Wait>,
+    pub lag: Lag,
+    /// A simulated Byzantine replica never waits, and withholds no block.
+    pub is_disabled: bool,
+}
+
+/// The state of a waiting replica.
+#[derive(Default)]
+struct Wait {
+    /// The peers that have lagged during this wait, and are still reachable.
+    peers: ReplicaSet,
+    /// Whether a stall involves the current members, and not only newcomers.
+    needs_members: bool,
+    /// Ticks since the last stall.
+    quiet_ticks: u64,
+    /// Bytes of new blocks that ticks have not repaid yet.
+    debt: i64,
+    /// Ticks since this replica's last block.
+    delay: u64,
+}
+
+/// The bytes of blocks per tick while a needed peer lags: a sixteenth of the documented minimum bandwidth. Urgent work gets
+/// less, so that even a slower peer catches up.
+fn bytes_per_tick(members: usize, is_urgent: bool) -> i64 {
+    let factor = if is_urgent { URGENT_BYTES_PER_TICK_FACTOR } else { WAITING_BYTES_PER_TICK_FACTOR };
+    (factor * members * members) as i64
+}
+
+impl Backpressure {
+    /// Records that a block has entered the graph.
+    pub fn charge(&mut self, bytes: usize) {
+        if let Some(wait) = &mut self.wait {
+            wait.debt = wait.debt.saturating_add(bytes as i64);
+        }
+    }
+
+    /// Records that this replica has created a block.
+    pub fn proposed(&mut self) {
+        if let Some(wait) = &mut self.wait {
+            wait.debt = if wait.delay >= MAX_BLOCK_DELAY_TICKS { 0 } else { wait.debt };
+            wait.delay = 0;
+        }
+    }
+
+    /// The peers that this replica waits for.
+    pub fn awaited(&self) -> ReplicaSet {
+        self.wait.as_ref().map_or(ReplicaSet::EMPTY, |wait| wait.peers)
+    }
+}
+
+impl<H: Host> Replica<H> {
+    /// Starts, continues or ends the wait. Call it at each tick.
+    pub(crate) fn watch_stalls(&mut self) {
+        let is_active = self.started && self.sync.is_none() && !self.order.is_behind();
+        if !is_active || self.backpressure.is_disabled || FixedBug::OrderingOutrunsSigners.is_planted() {
+            self.backpressure.wait = None;
+        } else {
+            let stalled = self.stalled_work();
+            self.update_wait(&stalled);
+        }
+        let is_waiting = self.backpressure.wait.is_some();
+        self.pool.throttle(is_waiting);
+        self.peer_budgets.set_waiting(is_waiting);
+    }
+
+    fn stalled_work(&mut self) -> Vec<Kind> {
+        let time = stalls::Time {
+            round: self.order.quorum_round(),
+            is_delaying: self.delays_block(),
+            has_flooder: self.members.iter().any(|peer| !self.peer_budgets.accepts_payload_of(*peer)),
+        };
+        let steps = Kind::ALL.map(|kind| (kind, self.next_step(kind)));
+        let stalls = &mut self.backpressure.stalls;
+        steps.into_iter().filter(|(kind, step)| stalls.observe(*kind, *step, time)).map(|(kind, _)| kind).collect()
+    }
+
+    /// Identifies what work of this kind waits for. A faulty member can change it only by completing that step.
+    fn next_step(&self, kind: Kind) -> Option<Step> {
+        let core = self.machine.core();
+        let transition = core.epochs.transition.as_ref();
+        let sharing = || oldest_unfinished_sharing(&core.keys);
+        match kind {
+            Kind::Ecdsa => oldest_ecdsa_message(&core.scheduler).map(|(task, index)| Step(task.0, index)),
+            Kind::Rsa => oldest_rsa_task(&core.scheduler).map(|task| Step(task.0, 0)),
+            Kind::StateRoot => self.heads.awaits_shares().then(|| Step(self.heads.agreed_height(), 0)),
+            Kind::Sharing => sharing().map(|(number, is_selected)| Step(number.0, is_selected.into())),
+            Kind::Confirmations => transition
+                .filter(|transition| transition.phase == Phase::Resharing && sharing().is_none())
+                .map(|transition| Step(transition.key_entry.0, 0)),
+            Kind::Newcomers => transition.map(|transition| Step(transition.key_entry.0, 0)),
+        }
+    }
+
+    fn update_wait(&mut self, stalled: &[Kind]) {
+        let needs_members = stalled.iter().any(|kind| *kind != Kind::Newcomers);
+        if !self.needed_laggards(needs_members, LAGGING_ROUNDS).is_empty() {
+            let wait = self.backpressure.wait.get_or_insert_default();
+            wait.needs_members |= needs_members;
+            wait.quiet_ticks = 0;
+        }
+        let Some(mut wait) = self.backpressure.wait.take() else { return };
+        let lagging = self.needed_laggards(wait.needs_members, IN_STEP_ROUNDS);
+        let is_catching_up = lagging.iter().any(|peer| self.backpressure.lag.is_behind(peer));
+        let is_urgent = is_catching_up && stalled.iter().any(|kind| kind.is_key_generation());
+        let rate = bytes_per_tick(self.members.len(), is_urgent);
+        // One tick's bytes may pass in advance, so that small rounds do not wait for a tick each.
+        wait.debt = if lagging.is_empty() { -rate } else { (wait.debt - rate).max(-rate) };
+        wait.delay += 1;
+        wait.quiet_ticks = if needs_members { 0 } else { wait.quiet_ticks + 1 };
+        wait.peers = wait.peers.union(lagging).iter().filter(|peer| self.is_reachable(*peer)).collect();
+        // The next step of the same work would stall again if the cluster ran away at once.
+        let continues = wait.quiet_ticks < WAITING_LINGER_TICKS && !wait.peers.is_empty();
+        self.backpressure.wait = continues.then_some(wait);
+    }
+
+    /// The reachable peers that are behind or trail by more than `rounds`: the newcomers of a stalled epoch change, and the
+    /// members if they are needed.
+    fn needed_laggards(&self, needs_members: bool, rounds: u64) -> ReplicaSet {
+        let Backpressure { stalls, lag, .. } = &self.backpressure;
+        let trails = |peer: &ReplicaId| {
+            let last = self.seat_of(*peer).map(|seat| self.order.seen(seat).max(self.order.base()));
+            last.is_some_and(|round| round.saturating_add(rounds) < self.order.quorum_round())
+        };
+        let members = self.other_members().filter(|peer| needs_members && (trails(peer) || lag.is_behind(*peer)));
+        let newcomers = self.machine.membership().joining.iter().map(|newcomer| newcomer.peer_id);
+        let newcomers = newcomers.filter(|peer| stalls.is_stalled(Kind::Newcomers) && lag.is_behind(*peer));
+        members.chain(newcomers).filter(|peer| self.is_reachable(*peer)).collect()
+    }
+
+    /// Waiting does not help a peer that is down.
+    fn is_reachable(&self, peer: ReplicaId) -> bool {
+        self.linked.contains(peer) && self.pacer.silent_ticks(peer) < REACHABLE_TICKS
+    }
+
+    /// Whether the next block waits for a lagging peer.
+    pub(crate) fn delays_block(&self) -> bool {
+        let Some(wait) = &self.backpressure.wait else { return false };
+        // If a round has completed without this replica, the others are not waiting, and it would only fall behind.
+        self.order.own_last_round() == self.order.quorum_round()
+            && wait.debt > 0
+            && wait.delay < MAX_BLOCK_DELAY_TICKS
+            && !self.needed_laggards(wait.needs_members, IN_STEP_ROUNDS).is_empty()
+    }
+
+    /// Whether `peer` should get nothing that it can do without.
+    pub(crate) fn spares_link_of(&self, peer: ReplicaId) -> bool {
+        self.backpressure.lag.is_behind(peer) || self.backpressure.awaited().contains(peer)
+    }
+
+    /// Sends this replica's new block to the peers that can use it.
+    pub(crate) fn send_new_block(&mut self, block: &VerifiedBlock) -> Effects<H> {
+        let peers = self.peers();
+        let Backpressure { lag, is_disabled, .. } = &mut self.backpressure;
+        let recipients = peers.iter().filter(|peer| *is_disabled || lag.admits(*peer, block.bytes().len())).collect();
+        self.send_block(block, recipients)
+    }
+
+    /// Tells the peers whether this replica is catching up, and resumes sending to those that no longer are.
+    pub(crate) fn exchange_lag(&mut self) -> Effects<H> {
+        // An auditor gets no new blocks anyway.
+        let is_behind = self.speaker().is_some() && (self.sync.is_some() || self.order.is_behind());
+        let resumed = self.backpressure.lag.tick();
+        let mut effects = self.send_last_block(resumed);
+        if let Some(report) = self.backpressure.lag.report(is_behind) {
+            effects.extend(self.peers().iter().map(|to| Effect::Send { to, message: report.message() }));
+        }
+        effects
+    }
+
+    pub(crate) fn receive_lag_report(&mut self, from: ReplicaId, report: lag::Report) -> Effects<H> {
+        let is_resumed = self.backpressure.lag.reported(from, report);
+        self.send_last_block(is_resumed.then_some(from).into_iter().collect())
+    }
+
+    fn send_last_block(&self, peers: ReplicaSet) -> Effects<H> {
+        let Some(block) = self.order.own_last_block() else { return Vec::new() };
+        peers.iter().map(|to| Effect::Send { to, message: PeerMessage::Block(block.bytes().to_vec()) }).collect()
+    }
+}
