@@ -17,6 +17,7 @@ pub struct Bandwidth {
     rates: BTreeMap<usize, u64>,
     /// By sender and recipient.
     queues: BTreeMap<(usize, usize), SendQueue>,
+    keeps_limits: bool,
 }
 
 #[derive(Default)]
@@ -33,7 +34,20 @@ impl Bandwidth {
         self.rates.insert(process, kbit_per_second.max(1));
     }
 
+    /// Unstable: makes the limits outlast the healing of the network, until [`Self::lift_limits`].
+    #[doc(hidden)]
+    pub fn keep_limits(&mut self) {
+        self.keeps_limits = true;
+    }
+
+    /// Unstable: see [`Self::keep_limits`].
+    #[doc(hidden)]
+    pub fn keeps_limits(&self) -> bool {
+        self.keeps_limits
+    }
+
     pub fn lift_limits(&mut self) {
+        self.keeps_limits = false;
         self.rates.clear();
         self.queues.values_mut().for_each(|queue| queue.busy_until = 0);
     }

@@ -107,7 +107,9 @@ impl Net {
     /// Ends adversarial scheduling, rate limits and all holds.
     pub fn heal(&mut self) {
         self.delays.heal();
-        self.bandwidth.lift_limits();
+        if !self.bandwidth.keeps_limits() {
+            self.bandwidth.lift_limits();
+        }
         self.links.release_all();
     }
 }

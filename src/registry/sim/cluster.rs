@@ -2,7 +2,7 @@
 
 mod clients;
 mod histories;
-mod hooks;
+pub mod hooks;
 mod monitors;
 mod observed;
 pub mod operators;

@@ -11,6 +11,7 @@ pub mod forced_recovery;
 mod prefixes;
 mod proposals;
 mod restores;
+pub mod slow_links;
 mod workloads;
 
 use self::chaos::Chaos;
@@ -89,8 +90,9 @@ impl Scenario {
             // Each genesis memoizes its own coins, so the rarer ones have only one sequence.
             self.plan.epoch = 0;
         }
-        if self.features.workload == Some(Workload::Recovery) && self.steps.is_empty() {
-            // Like an epoch change, a recovery waits for consensus time.
+        let must_sign = self.features.slow_links.is_some_and(|links| links.has_minimum);
+        if (must_sign || self.features.workload == Some(Workload::Recovery)) && self.steps.is_empty() {
+            // Like an epoch change, a recovery and a state root wait for consensus time.
             self.plan.incidents.iter_mut().for_each(|(_, incident)| chaos::limit_clock_jump(incident));
         }
         self
@@ -103,13 +105,15 @@ impl Scenario {
         let network = keyring.network_at(&plan.committee, zones, features.version);
         let founders = Dealt::new(network, plan.real, !steps.is_empty());
         let mut cluster = Cluster::new(plan, Box::new(founders), !steps.is_empty());
-        if let Some((process, rate)) = features.slow_links {
-            cluster.count("slow links");
-            cluster.net.bandwidth.limit(process, rate);
-        }
         cluster.features = features;
+        cluster.limit_bandwidth();
         (cluster, steps)
     }
+}
+
+/// An owner rekeys or publishes a key. `number` must differ from that of her earlier acts.
+fn draw_key_act(rng: &mut Stream, number: u8) -> Act {
+    if rng.chance(1, 2) { Act::Rekey(number) } else { Act::Publish(number) }
 }
 
 impl Cluster {
@@ -133,6 +137,7 @@ impl Cluster {
             self.patience = EPOCH_PATIENCE;
         }
         self.run_until("the network has healed", |cluster| cluster.is_healed())?;
+        self.sign_over_slow_links()?;
         self.fail_disks_in_turn()?;
         self.restore_several()?;
         self.recover_by_force()?;
@@ -165,8 +170,9 @@ impl Cluster {
         self.owners.sealed = if self.plan.sealing { 50 } else { 0 };
         for index in 0..self.plan.clients {
             let rng = &mut Stream::new(self.seed, "client", index as u64);
-            let draw = |_| match rng.chance(self.plan.certificates, 100) {
+            let draw = |sequence| match rng.chance(self.plan.certificates, 100) {
                 true => Act::Certify,
+                false if rng.chance(1, 3) => draw_key_act(rng, sequence as u8),
                 false => Act::Set(rng.between(1, 250) as u8),
             };
             let acts = [Act::Register].into_iter().chain((1..self.plan.acts).map(draw)).collect();

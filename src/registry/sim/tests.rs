@@ -1,5 +1,6 @@
 //! The simulator's own tests, and a sample of seeds.
 
+mod backpressure;
 mod bounds;
 mod checkpoints;
 mod coverage;

@@ -98,8 +98,11 @@ impl<S: Simulator> World<S> {
         heal_after.into_iter().for_each(|after| self.push(after, Event::Heal));
     }
 
-    /// Sends at once what waits behind a rate limit. The messages keep their latency and order, and no link breaks.
-    pub(super) fn flush_send_queues(&mut self) {
+    /// Unstable: ends the rate limits, and sends at once what waits behind them. The messages keep their latency and order,
+    /// and no link breaks.
+    #[doc(hidden)]
+    pub fn lift_rate_limits(&mut self) {
+        self.net.bandwidth.lift_limits();
         self.net.links.forget_arrivals();
         let events: Vec<_> = std::iter::from_fn(|| self.queue.pop()).collect();
         for ((mut at, _), mut event) in events {

@@ -46,7 +46,9 @@ pub trait Faults: Simulator {
         let world = &mut **self;
         world.is_healed = true;
         world.net.heal();
-        world.flush_send_queues();
+        if !world.net.bandwidth.keeps_limits() {
+            world.lift_rate_limits();
+        }
         for node in world.nodes.values_mut() {
             (node.fuse, node.slow_disk, node.lag) = (Fuse::Never, (0, 0), 0);
             if node.adversary.is_none() {

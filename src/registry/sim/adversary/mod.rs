@@ -5,6 +5,7 @@
 
 mod burdens;
 pub(crate) mod dealers;
+mod non_signer;
 mod replays;
 pub(crate) mod spenders;
 mod votes;
@@ -145,6 +146,7 @@ strategies! {
     "empty-votes", "copies others' votes, also votes for bogus digests, and supplies no parts", layer!(votes::EmptyVotes::new);
     "cheating-dealer", "sends invalid key shares to some replicas, or withholds them", Kind::Layer(|_| Box::new(Unaltered));
     "replayer", "repeats its earlier messages, including those of the previous epoch", layer!(replays::Replayer::new);
+    "no-shares", "proposes blocks, but no signature shares and no steps of key generation", layer!(non_signer::NonSigner::new);
 }
 
 /// Leaves all messages as they are. A cheating dealer alters its statements before it signs them.

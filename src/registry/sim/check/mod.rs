@@ -5,7 +5,7 @@ mod certificates;
 mod primary;
 #[cfg(debug_assertions)]
 pub(crate) mod reload;
-mod served;
+pub(crate) mod served;
 mod shared;
 mod signatures;
 mod spending;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checker, Seats, Sight};
 use crate::adversary::spenders::title_of;
-use crate::operation::{Act, Submitted};
+use crate::operation::{Act, Submitted, next_key};
 use crate::plan::Plan;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::{Digest, hash};
@@ -219,10 +219,13 @@ fn decide<'a>(titles: &mut BTreeMap<&'a Name, Title>, submitted: &'a Submitted) 
             titles.insert(title, Title { owner: *owner, sequence: 0, www: None });
             true
         }
-        (Some(found), Act::Set(_) | Act::Certify) if found.owner == *owner && found.sequence + 1 == *sequence => {
+        (_, Act::Register) => false,
+        (Some(found), _) if found.owner == *owner && found.sequence + 1 == *sequence => {
             found.sequence = *sequence;
-            if let Act::Set(last) = act {
-                found.www = Some(*last);
+            match act {
+                Act::Set(last) => found.www = Some(*last),
+                Act::Rekey(number) => found.owner = next_key(*number).public().0,
+                _ => {}
             }
             true
         }
@@ -231,7 +234,7 @@ fn decide<'a>(titles: &mut BTreeMap<&'a Name, Title>, submitted: &'a Submitted) 
 }
 
 /// The last octet of the address of the title's `www`.
-fn address(view: &View, title: &Name) -> Option<u8> {
+pub(crate) fn address(view: &View, title: &Name) -> Option<u8> {
     let www = Name::parse("www", Some(title)).ok()?;
     let set = view.zone_for(&www)?.rrset(&www, Rtype::A)?;
     set.rdatas().next()?.last().copied()

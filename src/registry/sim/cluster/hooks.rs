@@ -27,6 +27,8 @@ pub enum Event {
     NextVersion,
     /// A node checks the primary for a new version.
     Transfer(NodeId),
+    /// The rate limits end.
+    FastLinks,
 }
 
 pub enum Input {
@@ -86,6 +88,7 @@ impl Simulator for Cluster {
             Event::Owners => self.poll_owners(),
             Event::NextVersion => self.serve_next_version(),
             Event::Transfer(id) => self.transfer(id),
+            Event::FastLinks => self.lift_rate_limits(),
         }
     }
 
@@ -182,7 +185,9 @@ impl Simulator for Cluster {
     fn on_heal(&mut self) {
         self.chaos = None;
         self.owners.hurry(self.world.now);
-        self.set_deadline();
+        if !self.net.bandwidth.keeps_limits() {
+            self.set_deadline();
+        }
     }
 
     fn inform(adversary: &mut AdversaryState, machine: &Machine) {

@@ -8,13 +8,14 @@ use super::Cluster;
 use super::hooks::Event;
 use crate::check::Sight;
 use crate::delays::{MS, Micros};
-use crate::operation::{Act, Submitted};
+use crate::operation::{Act, Submitted, next_key};
 use crate::stream::Stream;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_harness::world::Stop;
 use torrens_registry::directory::operation::{Operation, SignedOperation};
+use torrens_registry::directory::rules::WITH_OWNER_SIGNATURES;
 use torrens_registry::protocol::envelope;
 use torrens_registry::protocol::outcome::Outcome;
 use torrens_zone::name::Name;
@@ -96,15 +97,17 @@ impl Cluster {
         self.add_owner_after(0, acts, false);
     }
 
-    /// Adds an owner who starts later. All contested owners want the same title.
-    pub fn add_owner_after(&mut self, after: Micros, acts: Vec<Act>, is_contested: bool) {
+    /// Adds an owner who starts later, and returns its title. All contested owners want the same one.
+    pub fn add_owner_after(&mut self, after: Micros, acts: Vec<Act>, is_contested: bool) -> Name {
         self.owners.started += 1;
         let label = if is_contested { "shared".to_owned() } else { format!("owner-{}", self.owners.started) };
         let title = Name::parse(&label, Some(&self.founders.genesis().zones[0].apex)).expect("a valid label");
         let seed = hash("torrens simulated owner", &[&self.seed.to_be_bytes(), &self.owners.started.to_be_bytes()]);
         let (key, due) = (SecretKey::from_seed(&seed.0), self.now + after);
-        let owner = Owner { key, title, is_contested, acts, sequence: 0, previous: Digest::ZERO, pending: None, due };
+        let previous = Digest::ZERO;
+        let owner = Owner { key, title: title.clone(), is_contested, acts, sequence: 0, previous, pending: None, due };
         self.owners.active.push(owner);
+        title
     }
 
     /// Submits a valid request of a script, until [`Self::newest`] has accepted it.
@@ -170,7 +173,12 @@ impl Cluster {
 
     /// Signs the owner's next operation, and submits it to at most f + 1 members.
     fn submit_next(&mut self, owner: &mut Owner) {
-        let (act, title, sequence) = (owner.acts[owner.sequence], owner.title.clone(), owner.sequence as u64);
+        let act = match owner.acts[owner.sequence] {
+            Act::Publish(number) if self.observed.version < WITH_OWNER_SIGNATURES => Act::Set(number),
+            act => act,
+        };
+        let title = owner.title.clone();
+        let sequence = owner.sequence as u64;
         let operation = Operation {
             network: self.observed.network,
             zone: self.founders.genesis().zones[0].apex.clone(),
@@ -180,10 +188,15 @@ impl Cluster {
             valid_until: self.time().later_by(VALID_S),
             action: act.action(&title),
         };
-        let signed = operation.sign(&owner.key);
+        let new_key = if let Act::Rekey(number) = act { Some(next_key(number)) } else { None };
+        let signers: Vec<_> = [&owner.key].into_iter().chain(&new_key).collect();
+        let signed = operation.sign_by_all(&signers).expect("the keys differ");
         let operation = signed.to_bytes().into();
         let digest = signed.verify().expect("it was just signed").digest();
         let submitted = Submitted { digest, envelope: None, title, owner: owner.key.public().0, act, sequence };
+        if let Some(key) = new_key {
+            owner.key = key;
+        }
         let is_sealed = act == Act::Register && self.owners.rng.chance(self.owners.sealed, 100);
         let pending = owner.pending.insert(Pending { submitted, operation, sealed: is_sealed.then(Default::default) });
         (owner.sequence, owner.previous, owner.due) = (owner.sequence + 1, digest, self.now + PATIENCE);

@@ -1,5 +1,6 @@
 //! The epoch changes that a seed draws.
 
+use super::draw_key_act;
 use crate::adversary::{Kind, STRATEGIES, Strategy};
 use crate::cluster::Cluster;
 use crate::cluster::operators::{Arrival, rejoin};
@@ -52,6 +53,7 @@ impl Cluster {
         }
         (self.owners.concurrent, self.owners.sealed) = (rng.between(1, 2) as usize, rng.below(100));
         self.owners.acts.extend(rng.chance(1, 3).then_some(Act::Certify));
+        self.owners.acts.insert(1, draw_key_act(rng, 1));
         for &step in steps {
             self.run_for(rng.below(4 * TICK))?;
             self.take(step, rng)?;

@@ -1,18 +1,15 @@
 //! The protocol versions and the extra workload that a seed draws.
 
+use super::slow_links::SlowLinks;
 use crate::delays::Micros;
 use crate::plan::Plan;
 use crate::stream::Stream;
-use torrens_core::committee::ReplicaId;
-use torrens_harness::world::NodeId;
 use torrens_registry::directory::rules::{NEWEST, WITH_COST_BUDGET};
 
 /// One run in so many starts at an older protocol version.
 const UPGRADES_EVERY: u64 = 6;
 /// One run in so many has a workload.
 const WORKLOAD_EVERY: u64 = 20;
-/// One run in so many limits the bandwidth of a replica.
-const SLOW_LINKS_EVERY: u64 = 4;
 /// The checks of wasted work and of spending assume budgets.
 pub const OLDEST_SIMULATED: u16 = WITH_COST_BUDGET;
 
@@ -44,8 +41,7 @@ pub struct Features {
     pub workload: Option<Workload>,
     /// Whether the nodes run the divergence monitor. Services on the engine have none.
     pub compares_histories: bool,
-    /// A process whose links have this rate, in kbit/s, until the faults end.
-    pub slow_links: Option<(usize, u64)>,
+    pub slow_links: Option<SlowLinks>,
 }
 
 impl Default for Features {
@@ -68,12 +64,7 @@ impl Features {
             }
         }
         let compares_histories = Stream::new(plan.seed, "monitors", 0).chance(1, 2);
-        let rng = &mut Stream::new(plan.seed, "bandwidth", 0);
-        let process = NodeId::from(ReplicaId(rng.below(plan.n as u64) as u8)).index();
-        // Replicas accept 2 Mbit/s of junk from a member, so only the recommended 10 Mbit/s lets a replica keep up.
-        let minimum = if plan.corrupt.values().any(|strategy| strategy.name == "junk") { 10_000 } else { 0 };
-        let slow_links = rng.chance(1, SLOW_LINKS_EVERY).then(|| (process, (125_u64 << rng.below(4)).max(minimum)));
-        Self { version, upgrades, workload, compares_histories, slow_links }
+        Self { version, upgrades, workload, compares_histories, slow_links: SlowLinks::draw(plan) }
     }
 
     /// The operations that they add to a run. A recovery may also wait several seconds for consensus time.

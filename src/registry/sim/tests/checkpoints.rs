@@ -47,7 +47,9 @@ fn a_restart_with_sealed_operations_pending_keeps_the_copy_of_the_checkpoint() {
     play(cluster(calm(1, 4), false), |cluster| {
         // Each sealed operation is then ordered before the previous one is decrypted.
         (cluster.owners.sealed, cluster.owners.acts) = (100, vec![Act::Register]);
-        (0..30).for_each(|number| cluster.add_owner_after(number * 100 * MS, vec![Act::Register], false));
+        for number in 0..30 {
+            cluster.add_owner_after(number * 100 * MS, vec![Act::Register], false);
+        }
         let head = cluster.stop_at_checkpoint(|cluster| {
             let replica = cluster.replica(R0)?;
             let (head, executed) = (replica.checkpoint()?.head, replica.machine().progress().height);

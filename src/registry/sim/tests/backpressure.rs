@@ -1,0 +1,205 @@
+//! The cluster waits for a slow member if signing needs it, and only then.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use super::script::*;
+use crate::cluster::Cluster;
+use crate::delays::{MS, Micros};
+use crate::limits::{ACCEPT_WINDOW, CATCH_UP_ROUNDS, CRL_RENEWAL_S};
+use crate::operation::Act;
+use crate::plan::Plan;
+use crate::scenario::slow_links::minimum_link_rate;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_driver::internal::awaited_peers;
+use torrens_harness::world::{EventLoop, Lifecycle, Stop};
+use torrens_machine::fixture::p256_fixture;
+use torrens_order::VerifiedBlock;
+use torrens_registry::governance::Change;
+use torrens_state::message::PeerMessage;
+
+const SLOW: ReplicaId = R1;
+const FAULTY: ReplicaId = R3;
+/// The time in which the load leaves the slow member behind.
+const HEAD_START: Micros = 6000 * MS;
+/// Far more rounds than a member may trail and still sign.
+const LARGE_LAG: u64 = 4 * CATCH_UP_ROUNDS;
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Work {
+    Certificate,
+    Crl,
+    StateRoot,
+    Replacement,
+}
+
+/// Four members with a P-256 CA that has issued a certificate.
+fn with_ca(plan: Plan) -> Result<Cluster, Stop> {
+    let mut cluster = Cluster::new(plan, Box::new(p256_fixture()), true);
+    cluster.add_owner(vec![Act::Register, Act::Certify]);
+    cluster.settle()?;
+    Ok(cluster)
+}
+
+impl Cluster {
+    /// Starts a load of about twice the minimum bandwidth, which continues until [`Self::settle`].
+    fn overload(&mut self, slow: ReplicaId) {
+        let rate = minimum_link_rate(self.plan.n);
+        self.net.bandwidth.limit(slow.index(), rate);
+        self.owners.acts = [Act::Register].into_iter().chain((0..10).map(Act::Fill)).collect();
+        self.owners.sealed = 0;
+        self.owners.concurrent = 16;
+    }
+
+    fn awaited(&self) -> ReplicaSet {
+        self.correct().map(|(_, replica)| awaited_peers(replica)).fold(ReplicaSet::EMPTY, ReplicaSet::union)
+    }
+
+    fn lag_of(&self, id: ReplicaId) -> u64 {
+        self.machine().progress().round - self.replica(id).map_or(0, |replica| replica.machine().progress().round)
+    }
+
+    fn crl(&self) -> Option<Vec<u8>> {
+        self.machine().snapshot().revocations.list().map(|crl| crl.to_vec())
+    }
+
+    fn has_certificate_after(&self, position: u64) -> bool {
+        let mut requests = self.owners.confirmed.iter().filter(|(it, at)| it.act == Act::Certify && *at > position);
+        requests.any(|(_, at)| self.machine().snapshot().certificates.issued(*at).is_some())
+    }
+
+    /// Runs until `is_done`, and returns the peers that correct replicas have waited for meanwhile.
+    fn awaited_until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<ReplicaSet, Stop> {
+        let mut awaited = ReplicaSet::EMPTY;
+        let mut next = 0;
+        self.run_until(what, |cluster| {
+            if cluster.now < next {
+                return false;
+            }
+            next = cluster.now + 100 * MS;
+            awaited = awaited.union(cluster.awaited());
+            is_done(cluster)
+        })?;
+        Ok(awaited)
+    }
+}
+
+fn completes(seed: u64, work: Work, adversary: &str) {
+    let cluster = with_ca(Plan { corrupt: [(FAULTY, strategy(adversary))].into(), ..calm(seed, 4) }).unwrap();
+    play(cluster, |cluster| {
+        cluster.patience = 4 * crate::scenario::EPOCH_PATIENCE;
+        if work == Work::Crl {
+            // The first CRL is at most as old as the run, so its renewal is due after the head start.
+            cluster.run_until("the first CRL is signed", |it| it.crl().is_some())?;
+            cluster.clock_base.0 += CRL_RENEWAL_S * 1000 - (cluster.now + HEAD_START) / MS;
+        }
+        let crl = cluster.crl();
+        cluster.overload(SLOW);
+        cluster.run_for(HEAD_START)?;
+        assert!(cluster.lag_of(SLOW) > LARGE_LAG, "{work:?}: {}", cluster.describe());
+        let since = cluster.now;
+        let position = cluster.machine().progress().position;
+        let awaited = match work {
+            Work::Certificate => {
+                cluster.add_owner(vec![Act::Register, Act::Certify]);
+                cluster.awaited_until("the certificate is issued", |it| it.has_certificate_after(position))?
+            }
+            Work::Crl => cluster.awaited_until("the CRL is renewed", |it| it.crl() != crl)?,
+            Work::StateRoot => cluster.awaited_until("a state root is signed", |it| {
+                it.replica(R0).and_then(|it| it.head()).is_some_and(|signed| signed.head.position >= position)
+            })?,
+            Work::Replacement => {
+                let change = cluster.change(&[FAULTY], 1);
+                cluster.pass(Change::Epoch(change))?;
+                cluster.awaited_until("the next epoch has signed a state root", |it| {
+                    it.replica(R0).and_then(|it| it.head()).is_some_and(|signed| signed.head.epoch == 1)
+                })?
+            }
+        };
+        println!("{work:?} against {adversary}, seed {seed}: {} ms", (cluster.now - since) / MS);
+        assert_eq!(awaited, set(&[SLOW]), "{work:?}");
+        cluster.lift_rate_limits();
+        Ok(())
+    });
+}
+
+const STALLS: [(Work, &str); 4] = [
+    (Work::Certificate, "no-shares"),
+    (Work::Crl, "no-shares"),
+    (Work::StateRoot, "no-heads"),
+    (Work::Replacement, "no-shares"),
+];
+
+#[test]
+fn signing_continues_while_a_faulty_member_outruns_a_slow_one() {
+    for (work, adversary) in STALLS {
+        completes(1, work, adversary);
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn signing_continues_under_further_schedules() {
+    for seed in 2..8 {
+        STALLS.into_iter().for_each(|(work, adversary)| completes(seed, work, adversary));
+    }
+}
+
+#[test]
+fn no_replica_waits_for_a_member_that_signing_does_not_need() {
+    for fault in ["dead", "slow", "lying"] {
+        let mut plan = calm(1, 4);
+        plan.corrupt.extend((fault == "lying").then(|| (FAULTY, strategy("late"))));
+        play(with_ca(plan).unwrap(), |cluster| {
+            cluster.overload(FAULTY);
+            cluster.owners.concurrent = 10;
+            cluster.owners.acts.insert(1, Act::Certify);
+            if fault == "dead" {
+                cluster.stop(FAULTY);
+            }
+            let change = cluster.change(&[], 0);
+            let until = cluster.now + 2 * HEAD_START;
+            let before = cluster.awaited_until("the load has run", |it| it.now > until)?;
+            assert!(cluster.lag_of(FAULTY) > LARGE_LAG, "{fault}");
+            cluster.pass(Change::Epoch(change))?;
+            let during = cluster.awaited_until("the epoch has closed", |it| it.machine().epoch() == 1)?;
+            assert_eq!(before.union(during), ReplicaSet::EMPTY, "{fault}");
+            cluster.lift_rate_limits();
+            cluster.resume(FAULTY);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_replica_that_catches_up_gets_few_blocks_that_it_would_drop() {
+    play(cluster(calm(1, 4), false), |cluster| {
+        cluster.settle()?;
+        cluster.stop(SLOW);
+        cluster.overload(SLOW);
+        cluster.run_for(HEAD_START)?;
+        cluster.resume(SLOW);
+        // The replica first notices that it is behind, and then reports that.
+        cluster.run_for(5000 * MS)?;
+        let ahead = cluster.machine().progress().round;
+        let pushed = Rc::new(Cell::new(0));
+        let counter = Rc::clone(&pushed);
+        cluster.filter = Some(Box::new(move |_, to, message| {
+            let blocks = match &*message {
+                PeerMessage::Block(block) => std::slice::from_ref(block),
+                PeerMessage::Blocks(blocks) => blocks,
+                _ => &[],
+            };
+            let early = blocks.iter().filter(|block| to == SLOW && VerifiedBlock::peek_round(block) > Some(ahead));
+            counter.set(counter.get() + early.map(Vec::len).sum::<usize>() as u64);
+            true
+        }));
+        let before = cluster.net.bandwidth.bytes_to(SLOW.index());
+        cluster.run_for(10_000 * MS)?;
+        let total = cluster.net.bandwidth.bytes_to(SLOW.index()) - before;
+        assert!(cluster.replica_mut(SLOW).machine().progress().round + ACCEPT_WINDOW < ahead);
+        assert!(20 * pushed.get() < total, "{} of {total} bytes", pushed.get());
+        cluster.lift_rate_limits();
+        Ok(())
+    });
+}
