@@ -2,6 +2,7 @@
 
 mod access;
 mod assignment;
+mod deed_growth;
 mod deeds;
 mod descriptions;
 mod editing;

@@ -7,12 +7,14 @@
 
 mod absence;
 mod checks;
+mod deed_pacing;
 mod placement;
 mod replica;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use self::deed_pacing::DeedPacing;
 use self::placement::{Kind, Pool};
 use crate::ca::certificates::PendingOrder;
 use crate::limits::LARGE_OPERATION;
@@ -53,6 +55,7 @@ pub struct RegistryHost {
     orders: BTreeMap<Digest, PendingOrder>,
     /// In a cell, because [`Host::check_capacity`] already reads records.
     pacing: RefCell<Pacing>,
+    deeds: DeedPacing,
     /// The commits since the launch, if the host is [recording](Self::recording).
     commits: Option<Vec<Commit>>,
 }
@@ -159,6 +162,9 @@ impl Host for RegistryHost {
         if reads.is_some_and(|reads| !pacing.admit(&reads, request, source)) {
             return Err(AdmissionError::Busy);
         }
+        if let Subject::Operation(verified) = submission.content() {
+            self.deeds.check(local.machine, verified, local.now())?;
+        }
         if checks::has_growth_quota(local, submission) { Ok(()) } else { Err(AdmissionError::GrowsTooFast) }
     }
 
@@ -231,11 +237,13 @@ impl Host for RegistryHost {
 
     fn executed(&mut self, machine: &Machine, taken: &BTreeMap<Name, Candidate>) -> Vec<NotVotedFor> {
         machine.charges.excess.iter().for_each(|(payer, work)| self.pacing.get_mut().charge(payer, *work));
+        self.deeds.executed(machine, self.pacing.get_mut());
         self.transferred.rebase(machine, taken)
     }
 
     fn inherit(&mut self, machine: &Machine, before: Self) -> Vec<NotVotedFor> {
         self.transferred = before.transferred;
+        self.deeds = before.deeds;
         self.transferred.rebase(machine, &BTreeMap::new())
     }
 }

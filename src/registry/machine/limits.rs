@@ -194,6 +194,9 @@ pub const PACING_PER_MS_US: u64 = 125;
 pub(crate) const MAX_PACED_DIGESTS: usize = 4096;
 /// The most that a key can owe after a very large change or a replica's catch-up: a wait of 15 s for each open debt.
 pub(crate) const MAX_PACING_DEBT_US: u64 = 2_000_000;
+/// Milliseconds for which a paced change of keys that is ahead of its title gets `busy`, under protocol version 19. By the
+/// time that a lagging replica refuses it, the others have let it wait for its turn and executed it.
+pub(crate) const PREDECESSOR_WAIT_MS: u64 = 2 * STEP_INTERVAL_MS;
 
 // --- Execution budget ---
 

@@ -6,6 +6,7 @@
 //! | Processor time that one owner causes through all proposers | [`pacing`] |
 //! | Memory for stored refusals | [`refusal_quota`] |
 //! | Permanent storage for names | [`growth`] |
+//! | Permanent storage for one title's deed | [`DeedMeter`](torrens_registry::internal::DeedMeter) |
 
 pub mod budget;
 pub(crate) mod charging;

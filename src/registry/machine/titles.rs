@@ -4,6 +4,6 @@
 
 mod expiry;
 pub(crate) mod inceptions;
-mod operations;
+pub(crate) mod operations;
 pub(crate) mod staging;
 mod updates;

@@ -14,6 +14,7 @@ pub use crate::directory::prefixes::aliases::complete as complete_aliases;
 pub use crate::directory::prefixes::delegation::delegated_zone;
 pub use crate::directory::prefixes::reservation::reserved_addresses;
 pub use crate::directory::reads::{Affordable, Purpose, READ_PRICES, Reads, Role, price_of_name};
+pub use crate::directory::safeguards::deed_meter::{DeedMeter, StepCost};
 pub use crate::directory::safeguards::{HistoryLimit, InvalidHistoryLimit, RecordTypes, SAFEGUARDS_ROWS, Safeguards};
 pub use crate::directory::sharing::Resident;
 pub use crate::directory::strict_succession::strictly_after;

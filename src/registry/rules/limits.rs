@@ -424,6 +424,14 @@ pub const MAX_TIME_STAMP_REQUEST: usize = 64 + MAX_TIME_STAMP_NONCE + 10 + 16 + 
 /// Bytes that a history entry counts against `history-per-day`, besides its title's name and its event. It exceeds the
 /// size of the other fields.
 pub const HISTORY_ENTRY_OVERHEAD: usize = 128;
+/// Unstable: milliseconds between changes of a title's keys beyond `history-per-day`. A request that waits this long
+/// still finishes within the default timeout of every released client.
+#[doc(hidden)]
+pub const STEP_INTERVAL_MS: u64 = 20_000;
+/// Unstable: bytes of a deed's step that keeps no grants. It follows from the limits on names, keys, delegates and
+/// signatures, and a test checks it.
+#[doc(hidden)]
+pub const MAX_STEP_WITHOUT_GRANTS: usize = 32 * 1024;
 
 /// Host names that the cluster reserves for members over its lifetime. They share one row.
 pub const MAX_MEMBER_HOSTS: usize = 1024;

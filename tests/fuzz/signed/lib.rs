@@ -9,6 +9,7 @@ mod acme;
 mod adversary;
 mod cluster;
 mod comparison;
+pub mod deed_growth;
 mod examples;
 pub mod full_titles;
 mod generator;

@@ -27,6 +27,7 @@ use torrens_registry::signing::{Assignment, Signer};
 use torrens_store::memory::MemoryStore;
 use torrens_store::{Batch, Durability, Read, Store};
 
+use crate::deed_growth::Deeds;
 use crate::{Coverage, work};
 
 /// The proposer that incurs refusal debt. Seat 0 has the same requests in its pool, without that debt.
@@ -73,6 +74,9 @@ pub struct Pipeline {
     pub store: MemoryStore,
     pub clock: Timestamp,
     pub coverage: Coverage,
+    pub deeds: Deeds,
+    /// Whether the proposers pace by what has executed. That keeps many expensive requests from reaching execution.
+    pub informs_hosts: bool,
     fixture: &'static Fixture,
     proposers: [Proposer; 2],
     signers: [Signer; 4],
@@ -108,6 +112,8 @@ impl Pipeline {
             machine,
             store,
             coverage: Coverage::new(),
+            deeds: Deeds::default(),
+            informs_hosts: false,
             fixture,
             proposers: [ReplicaId(0), INDEBTED].map(proposer),
             signers: [0, 1, 2, 3].map(|seat| fixture.signer(ReplicaId(seat), boot)),
@@ -123,6 +129,20 @@ impl Pipeline {
         // Clients get the refusal as text, whose formatting must not panic either.
         let checked = RegistryHost::check(&self.machine, request, self.clock).map_err(|error| error.to_string());
         self.admit(&checked.ok()?)
+    }
+
+    /// The first error code with which a correct proposer would answer, without adding the request to a pool.
+    pub fn admission(&mut self, request: &[u8]) -> Result<(), &'static str> {
+        let submission = RegistryHost::check(&self.machine, request, self.clock).map_err(|error| error.code())?;
+        self.proposers.iter_mut().try_for_each(|Proposer { seat, host, pool }| {
+            let local = Local { machine: &self.machine, pool, seat: Some(*seat), clock: self.clock };
+            let capacity = host.check_capacity(&local, &submission, Source::Client);
+            capacity.and_then(|()| host.check_state(&local, &submission)).map_err(|error| error.code())
+        })
+    }
+
+    pub fn is_in_every_pool(&self, digest: &Digest) -> bool {
+        self.proposers.iter().all(|proposer| proposer.pool.contains(digest))
     }
 
     pub fn submit_sealed(&mut self, request: &[u8]) -> Option<Digest> {
@@ -222,8 +242,13 @@ impl Pipeline {
             alive: seats.collect(),
             rows: Vec::new(),
         };
-        let is_paid = self.machine.rules().in_force() >= WITH_PAID_READS;
+        let version = self.machine.rules().in_force();
+        let is_paid = version >= WITH_PAID_READS;
+        let before = self.machine.directory().clone();
         let executed = self.machine.execute(&commit);
+        if self.deeds.check(version, &before, self.machine.directory(), &executed.rows) {
+            self.coverage.insert("metered a step".into());
+        }
         Measured::executed(&self.machine).iter().filter(|_| is_paid).for_each(work::check);
         self.is_outdated = executed.unknown_rules.is_some();
         if self.is_outdated {
@@ -234,6 +259,9 @@ impl Pipeline {
             assert!(rows == executed.rows, "a reloaded machine diverges: {}", difference(&rows, &executed.rows));
         }
         self.proposers.iter_mut().for_each(|proposer| proposer.update(&self.machine, &executed));
+        for proposer in self.proposers.iter_mut().filter(|_| self.informs_hosts) {
+            proposer.host.executed(&self.machine, &executed.taken);
+        }
         self.show(&executed);
         self.assignments.extend(executed.assignments);
         self.store.commit(Batch { rows: executed.rows, ..Batch::default() }, Durability::Sync).unwrap();

@@ -3,6 +3,9 @@
 
 #![cfg(debug_assertions)]
 
+#[path = "sample/deeds.rs"]
+mod deeds;
+
 use std::panic::catch_unwind;
 use std::{env, fs};
 

@@ -25,10 +25,14 @@ use crate::requests::{approved, next_operation, next_proposal, set_record};
 
 /// Chooses a cluster at the newest protocol version, or at the one before it.
 pub fn choose(input: &mut Input) -> (&'static Fixture, MemoryStore) {
-    static STATES: [(OnceLock<Fixture>, OnceLock<MemoryStore>); 2] = [const { (OnceLock::new(), OnceLock::new()) }; 2];
-    let is_older = input.one_in(3);
-    let (fixture, store) = &STATES[usize::from(is_older)];
-    let fixture = fixture.get_or_init(|| found(NEWEST - u16::from(is_older)));
+    at(NEWEST - u16::from(input.one_in(3)))
+}
+
+pub fn at(version: u16) -> (&'static Fixture, MemoryStore) {
+    type State = (OnceLock<Fixture>, OnceLock<MemoryStore>);
+    static STATES: [State; NEWEST as usize + 1] = [const { (OnceLock::new(), OnceLock::new()) }; _];
+    let (fixture, store) = &STATES[usize::from(version)];
+    let fixture = fixture.get_or_init(|| found(version));
     (fixture, store.get_or_init(|| populate(fixture)).durable_copy())
 }
 

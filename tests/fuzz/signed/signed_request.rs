@@ -6,7 +6,7 @@ use torrens_machine::fixture::Fixture;
 use crate::input::Input;
 use crate::pipeline::Pipeline;
 use crate::requests::{self, KINDS, Kind, LATER_KINDS, Requests};
-use crate::{Coverage, setup};
+use crate::{Coverage, deed_growth, setup};
 
 const MAX_STEPS: usize = 48;
 const LATER_STEPS: usize = 6;
@@ -34,6 +34,9 @@ pub fn run(bytes: &[u8]) -> Coverage {
     }
     let input = &mut Input::new(Vec::from_iter(bytes.iter().rev().copied()));
     (0..LATER_STEPS).for_each(|_| request(LATER_KINDS, input, fixture, &mut pipeline));
+    if input.one_in(4) {
+        deed_growth::flood(input, fixture, &mut pipeline);
+    }
     pipeline.reload();
     pipeline.propose();
     pipeline.coverage
@@ -49,7 +52,8 @@ fn request(kinds: &[Kind], input: &mut Input, fixture: &Fixture, pipeline: &mut 
 
 /// What a sample of inputs must reach.
 pub fn expected() -> Coverage {
-    let others = ["selected with debt", "selected without debt", "accepted a sealed request"].map(String::from);
+    let others = ["selected with debt", "selected without debt", "accepted a sealed request", "metered a step"];
+    let others = others.map(String::from);
     KINDS.iter().chain(LATER_KINDS).map(|(kind, ..)| format!("accepted {kind}")).chain(others).collect()
 }
 

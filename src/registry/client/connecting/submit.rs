@@ -33,6 +33,7 @@ use torrens_core::crypto::digest::Digest;
 use torrens_registry::directory::operation::{Action, RecordChange, SignedOperation};
 use torrens_registry::directory::quota::change::SignedChange;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::internal::access::AccessRequest;
 use torrens_registry::internal::signed::unmarked;
@@ -174,6 +175,10 @@ impl Client {
             let envelope = Bytes::from(envelope::seal(&bytes, key, &mut OsRng));
             let digest = envelope::digest_of_bytes(&envelope);
             let submission = self.carry_until(true, needed, envelope, digest, None, "/v1/sealed").await?;
+            if submission.accepted().is_err_and(|refused| refused.code == Rejection::StepTooSoon.code()) {
+                // Every replica has decrypted it by now, and only a plain operation can wait for its turn.
+                return self.submit(signed).await;
+            }
             // Under a new key it decrypts to noise, which proves that the operation was not executed.
             if *key == self.cluster.sealing || !submission.was_unreadable() {
                 return Ok(submission);
@@ -256,7 +261,11 @@ impl Client {
                     if matches!(event, Event::Undelivered | Event::Refused(_)) {
                         escalate_at = Instant::now();
                     }
+                    let was_waiting = tally.reason_to_wait().is_some();
                     tally.count(id, event);
+                    if let Some(reason) = tally.reason_to_wait().filter(|_| !was_waiting) {
+                        tracing::warn!("waiting: {reason}");
+                    }
                     let committed = || tally.confirmed(false).filter(|_| !visible).map(Submission::Confirmed);
                     match tally.done().or_else(committed) {
                         Some(done @ Submission::Confirmed(_)) if !visible && !tally.has_quorum() => {
@@ -354,6 +363,8 @@ enum Event {
     Undelivered,
     /// The client exceeded a rate limit; the text says which.
     Postponed(String),
+    /// The operation changes a title's keys, and has to wait for its turn.
+    TooSoon,
     Refused(Refused),
     Outcome(OutcomeReport),
 }
@@ -400,6 +411,7 @@ impl ReplicaTask {
         let refused = serde_json::from_slice::<Refused>(body).ok();
         match (status, refused) {
             (StatusCode::TOO_MANY_REQUESTS, Some(refused)) if refused.code == GROWS_TOO_FAST => Event::Refused(refused),
+            (StatusCode::TOO_MANY_REQUESTS, Some(it)) if it.code == Rejection::StepTooSoon.code() => Event::TooSoon,
             (StatusCode::TOO_MANY_REQUESTS, refused) => {
                 Event::Postponed(refused.map_or_else(|| "rate limit exceeded".into(), |it| it.message))
             }

@@ -15,7 +15,7 @@ use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::operation::Operation;
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_COST_BUDGET, WITH_PAID_READS};
-use torrens_registry::internal::Reads;
+use torrens_registry::internal::{Reads, StepCost};
 use torrens_registry::protocol::envelope::digest_of_bytes;
 use torrens_zone::name::Name;
 
@@ -27,6 +27,7 @@ pub(crate) struct Meter {
     ecdsa_rrsigs: usize,
     certificates: usize,
     position: u64,
+    steps: usize,
     pub is_sealed: bool,
     #[cfg(debug_assertions)]
     visits: u64,
@@ -41,10 +42,19 @@ pub(crate) struct Charges {
     pub staged_bytes: usize,
     /// The work in the latest commit that [`super::pacing`] counts.
     pub excess: Vec<(Payer, u64)>,
+    /// The metered steps that the latest commit has added to deeds.
+    pub steps: Vec<MeteredStep>,
     /// The expensive [joint requests](Reads::joint) for whose execution the signers have paid.
     paid: BTreeSet<Digest>,
     #[cfg(debug_assertions)]
     measured: Vec<Measured>,
+}
+
+pub(crate) struct MeteredStep {
+    pub title: Name,
+    pub cost: StepCost,
+    /// The proposer, if the operation was sealed.
+    pub sealed_by: Option<ReplicaId>,
 }
 
 /// The work of one request, for the signed fuzzer.
@@ -147,6 +157,7 @@ impl Machine {
             ecdsa_rrsigs: self.ecdsa_rrsigs,
             certificates: self.scanned_certificates,
             position: self.core.progress.position,
+            steps: self.charges.steps.len(),
             is_sealed: false,
             #[cfg(debug_assertions)]
             visits: torrens_zone::internal::Visit::microseconds(),
@@ -183,6 +194,9 @@ impl Machine {
                 self.charges.excess.extend(Payer::of(reads).into_iter().map(|signer| (payer(signer), excess)));
             }
             self.charges.excess.extend(meter.is_sealed.then_some((Payer::Sealed(proposer), excess)));
+        }
+        for step in self.charges.steps.iter_mut().skip(meter.steps) {
+            step.sealed_by = meter.is_sealed.then_some(proposer);
         }
         if !self.is_metered() {
             return;

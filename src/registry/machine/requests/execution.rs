@@ -8,6 +8,7 @@ use crate::ca::acme::orders::since_rules;
 use crate::compat::proposer_limits::{self, BlockLimits};
 use crate::limits::{MAX_CREDITED, SAME_TIME_COMMITS};
 use crate::machine::{Executed, Machine};
+use crate::titles::operations::TooSoon;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -15,6 +16,7 @@ use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Rev
 use torrens_registry::directory::decide::{admit, read};
 use torrens_registry::directory::operation::{SignedOperation, VerifiedOperation};
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::{NotUpgraded, WITH_ABRIDGED_REFUSALS, WITH_CHALLENGES};
 use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::directory::update::SignedUpdate;
@@ -65,7 +67,11 @@ impl Machine {
     ) -> bool {
         let (valid_until, outcome) = match operation {
             Ok(verified) => {
-                (verified.operation().valid_until, self.execute_operation(&verified, proposer, moment, executed))
+                // Only the envelope is refused, which tells the owner to submit the same operation again.
+                let outcome = self
+                    .execute_or_defer(&verified, proposer, moment, executed)
+                    .unwrap_or_else(|TooSoon| Some(self.next_outcome(Err(Rejection::StepTooSoon.into()))));
+                (verified.operation().valid_until, outcome)
             }
             Err(refusal) => (Timestamp(0), Some(self.next_outcome(Err(refusal)))),
         };
@@ -285,6 +291,11 @@ impl Machine {
             return None;
         }
         let result = judge(self, executed);
+        if result.as_ref().is_err_and(Refusal::is_too_soon) {
+            // The pools keep it, and run rounds until consensus time lets it pass.
+            executed.passed_over.push(digest);
+            return None;
+        }
         if result.is_err() {
             let is_throttled = self.refusal_quota.is_throttled(proposer, now);
             self.refusal_quota.charge_refusal(proposer, 1, now);

@@ -52,10 +52,13 @@ impl Machine {
         }
     }
 
-    /// Whether this operation would be accepted now.
+    /// Whether this operation would be accepted now, or after a short wait in the pool.
     #[doc(hidden)]
     pub fn check_next(&self, verified: &VerifiedOperation, now: Timestamp) -> Result<(), Refusal> {
-        let change = decide(&self.directory, verified, self.context(now))?;
+        let change = match decide(&self.directory, verified, self.context(now)) {
+            Err(refusal) if refusal.is_too_soon() => return Ok(()),
+            decided => decided?,
+        };
         if let Some(asked) = change.certificate() {
             self.requested_certificate(asked, &CoinValue::UNKNOWN)?;
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::machine::{Executed, Machine};
+use crate::metering::charging::MeteredStep;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::digest::Digest;
@@ -17,9 +18,12 @@ use torrens_registry::directory::title::HistoryEntry;
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_state::Moment;
 
+/// An operation would add a step to a deed too soon. It has no outcome, and a later block can include it again.
+pub(crate) struct TooSoon;
+
 impl Machine {
     /// Decides and applies an owner's operation, unless it is a duplicate or outside its validity window. Returns its
-    /// stored outcome. A refusal has none if its proposer is throttled.
+    /// stored outcome. A refusal has none if its proposer is throttled, nor has an operation that is [`TooSoon`].
     pub(crate) fn execute_operation(
         &mut self,
         verified: &VerifiedOperation,
@@ -27,23 +31,40 @@ impl Machine {
         moment: &Moment,
         executed: &mut Executed,
     ) -> Option<Arc<Outcome>> {
+        self.execute_or_defer(verified, proposer, moment, executed).unwrap_or(None)
+    }
+
+    /// Like [`Self::execute_operation`], but tells whether the operation has to wait.
+    pub(crate) fn execute_or_defer(
+        &mut self,
+        verified: &VerifiedOperation,
+        proposer: ReplicaId,
+        moment: &Moment,
+        executed: &mut Executed,
+    ) -> Result<Option<Arc<Outcome>>, TooSoon> {
         let (digest, valid_until) = (verified.digest(), verified.operation().valid_until);
         if self.is_pruned(verified) {
             executed.operations.push(digest);
-            return None;
+            return Ok(None);
         }
+        let mut is_too_soon = false;
         let others = if self.outcomes.knows(&digest) { 0 } else { verified.signers().len() as u64 - 1 };
         let outcome = self.execute_once((digest, valid_until), proposer, moment, executed, |machine, executed| {
-            let accepted = machine.judge(verified, proposer, &moment.coin, executed)?;
+            let result = machine.judge(verified, proposer, &moment.coin, executed);
+            is_too_soon = result.as_ref().is_err_and(Refusal::is_too_soon);
+            let accepted = result?;
             if machine.is_metered() {
                 machine.pruning.note(digest, verified.operation(), &machine.directory);
             }
             Ok(accepted)
         });
+        if is_too_soon {
+            return Err(TooSoon);
+        }
         if others > 0 && outcome.as_ref().is_none_or(|outcome| outcome.result.is_err()) {
             self.refusal_quota.charge_refusal(proposer, others, self.core.progress.agreed_time);
         }
-        outcome
+        Ok(outcome)
     }
 
     /// Whether the operation is ignored because it may repeat one whose outcome was pruned.
@@ -100,7 +121,9 @@ impl Machine {
     /// Applies a change that was decided in the current state, and charges the proposer's growth quota.
     pub(super) fn apply(&mut self, change: Change, proposer: ReplicaId, executed: &mut Executed) -> Applied {
         let units = self.directory.growth(&change);
+        let cost = change.step_cost();
         let mut applied = self.directory.apply(change);
+        self.charges.steps.extend(cost.map(|cost| MeteredStep { title: applied.title.clone(), cost, sealed_by: None }));
         if let Some(growth) = self.growth.get_mut(&applied.zone).filter(|_| units > 0) {
             executed.rows.push(growth.add(proposer, self.core.progress.agreed_time, units));
         }

@@ -9,6 +9,7 @@ use super::operation::Side;
 use super::quota::Quota;
 use super::rules::{WITH_ACCESS_HISTORY, WITH_PAID_READS};
 use super::safeguards::allowance::Allowances;
+use super::safeguards::deed_meter::StepCost;
 use super::state::Directory;
 use super::sweep::Sweep;
 use super::title::{Event, HistoryEntry, Title};
@@ -148,6 +149,12 @@ impl Change {
     #[doc(hidden)]
     pub fn ended_access(&self) -> &EndedAccess {
         &self.access.ended
+    }
+
+    /// Unstable: the cost of the step that it adds to a deed, if its zone meters that.
+    #[doc(hidden)]
+    pub fn step_cost(&self) -> Option<StepCost> {
+        self.access.step_cost
     }
 
     pub fn entry(&self) -> &HistoryEntry {

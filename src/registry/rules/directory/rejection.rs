@@ -36,10 +36,13 @@ pub enum Rejection {
     JointOffer,
     OfferTooSoon,
     KeyBlocked,
+    /// Unstable: the same request can be submitted again, and is never remembered as refused.
+    #[doc(hidden)]
+    StepTooSoon,
 }
 
 impl Rejection {
-    const ALL: [Self; 24] = [
+    const ALL: [Self; 25] = [
         Self::AlreadySigned,
         Self::BadApproval,
         Self::BadProposal,
@@ -64,6 +67,7 @@ impl Rejection {
         Self::JointOffer,
         Self::OfferTooSoon,
         Self::KeyBlocked,
+        Self::StepTooSoon,
     ];
 
     /// The stable error code. It is part of the replicated state.
@@ -93,6 +97,7 @@ impl Rejection {
             Self::JointOffer => "joint-offer",
             Self::OfferTooSoon => "offer-too-soon",
             Self::KeyBlocked => "key-blocked",
+            Self::StepTooSoon => "step-too-soon",
         }
     }
 
@@ -123,8 +128,13 @@ impl Rejection {
             }
             Self::CertificateKnown => "the cluster already has a record of this certificate",
             Self::HistoryLimit => {
-                "the title's record changes have reached the zone's `history-per-day`, which `torrens status` shows: \
-                 retry later, or ask the operators to raise it. Records can still be removed"
+                "the title has reached the zone's `history-per-day`, which `torrens status` shows: retry later, or ask \
+                 the operators to raise it. Records can still be removed, and a report of a theft works if it keeps \
+                 nothing"
+            }
+            Self::StepTooSoon => {
+                "changes of the title's keys have reached the zone's `history-per-day`, so each must wait up to 20 \
+                 seconds after the previous one"
             }
             Self::RequestPending => {
                 "this would replace a pending request: complete that first, or cancel it with `torrens title cancel`"
@@ -160,6 +170,12 @@ impl From<Rejection> for Refusal {
 }
 
 impl Refusal {
+    /// Unstable: whether the request only has to wait, and must not be remembered as refused.
+    #[doc(hidden)]
+    pub fn is_too_soon(&self) -> bool {
+        self.code() == Rejection::StepTooSoon.code()
+    }
+
     /// The form in which the refusal is stored under the state root.
     #[doc(hidden)]
     #[must_use]

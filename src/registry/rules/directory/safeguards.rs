@@ -1,6 +1,7 @@
 //! The zone options `record-types` and `history-per-day`, which limit what one owner can cost the others.
 
 pub(super) mod allowance;
+pub(crate) mod deed_meter;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -159,6 +160,10 @@ impl Directory {
     /// A successor can inherit safeguards that its own protocol version lacks.
     pub(super) fn safeguards_under(&self, zone: &Name, rules: u16) -> Safeguards {
         if rules >= WITH_ZONE_SAFEGUARDS { self.safeguards(zone) } else { Safeguards::default() }
+    }
+
+    fn history_per_day(&self, zone: &Name, rules: u16) -> Option<u64> {
+        self.safeguards_under(zone, rules).history_per_day.0.map(NonZeroU64::get)
     }
 
     /// Unstable: replaces the zone's safeguards. A zone has a row only while one of them is on.

@@ -15,6 +15,7 @@ mod access;
 mod accounts;
 mod approvals;
 mod certificates;
+mod deeds;
 mod delays;
 mod in_force;
 mod lost_certificates;
@@ -373,6 +374,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     retirement::finish(&mut log);
     subtree::subtree(&mut log);
     signatures::signatures(&mut log);
+    deeds::deeds(&mut log);
     (Genesis::clone(&log.fixture.genesis), log.steps)
 }
 

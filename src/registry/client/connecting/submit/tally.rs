@@ -10,6 +10,8 @@ use super::{Confirmation, Confirmed, Event, Refused, Submission};
 use crate::connecting::throttling::Throttling;
 use crate::report::{OperationResult, OutcomeReport};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 
 /// The latest reply of each replica.
@@ -18,14 +20,22 @@ pub(super) struct Tally {
     needed: Confirmation,
     acknowledged: ReplicaSet,
     throttled: Throttling,
+    too_soon: ReplicaSet,
     refused: BTreeMap<ReplicaId, Refused>,
     outcomes: BTreeMap<ReplicaId, OutcomeReport>,
 }
 
 impl Tally {
     pub(super) fn new(committee: Committee, needed: Confirmation) -> Self {
-        let (refused, outcomes) = (BTreeMap::new(), BTreeMap::new());
-        Self { committee, needed, acknowledged: ReplicaSet::EMPTY, throttled: Throttling::default(), refused, outcomes }
+        Self {
+            committee,
+            needed,
+            acknowledged: ReplicaSet::EMPTY,
+            throttled: Throttling::default(),
+            too_soon: ReplicaSet::EMPTY,
+            refused: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
+        }
     }
 
     pub(super) fn count(&mut self, id: ReplicaId, event: Event) {
@@ -33,6 +43,7 @@ impl Tally {
             Event::Acknowledged => _ = self.acknowledged.insert(id),
             Event::Undelivered => {}
             Event::Postponed(message) => self.throttled.note(id, &message),
+            Event::TooSoon => _ = self.too_soon.insert(id),
             Event::Refused(refusal) => _ = self.refused.insert(id, refusal),
             Event::Outcome(report) => _ = self.outcomes.insert(id, report),
         }
@@ -54,6 +65,11 @@ impl Tally {
         };
         let code = &self.refused.values().find(is_final)?.code;
         Some(Submission::Refused(Refused { code: code.clone(), message: self.message(code) }))
+    }
+
+    /// Why the operation waits, once f + 1 replicas have said that it is too soon.
+    pub(super) fn reason_to_wait(&self) -> Option<Refusal> {
+        self.committee.is_kernel(self.too_soon).then(|| Rejection::StepTooSoon.into())
     }
 
     /// Whether a quorum has reported an outcome.
@@ -144,7 +160,8 @@ impl Tally {
                 Confirmation::Quorum => "a quorum, because key lookups depend on this change".into(),
             },
         );
-        why + &self.throttled.describe(&self.committee)
+        let waiting = self.reason_to_wait().map(|reason| format!("; {reason}")).unwrap_or_default();
+        why + &waiting + &self.throttled.describe(&self.committee)
     }
 }
 

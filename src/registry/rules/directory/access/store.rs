@@ -20,6 +20,7 @@ use super::recent::Recent;
 use super::withdrawn::GrantTag;
 use crate::directory::Directory;
 use crate::directory::protection::Party;
+use crate::directory::safeguards::deed_meter::{DeedMeter, StepCost};
 use crate::directory::signed_forms::Step;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -43,8 +44,9 @@ pub(in crate::directory) struct AccessStore {
     pub details_page: ByTitle<(u64, u8), b'p'>,
     /// One value for all titles, under the root name.
     pub details_since: ByTitle<u64, b's'>,
-    /// It outlasts the title too.
+    /// These two outlast the title too.
     pub deed_length: ByTitle<u64, b'd'>,
+    pub deed_meter: ByTitle<DeedMeter, b'm'>,
     pub requests: ByTitle<Requests, b'q'>,
     pub endorsements: Endorsements,
 }
@@ -66,6 +68,8 @@ pub(in crate::directory) struct AccessChange {
     /// The grants that a withdrawal names, and that an ordinary edit has deleted first.
     pub already_deleted: BTreeSet<Record>,
     pub step: Option<Box<Step>>,
+    pub step_cost: Option<StepCost>,
+    pub deed_meter: Option<Box<DeedMeter>>,
     pub requests: Option<Requests>,
     /// An owner name with all its endorsements.
     pub endorsed: Option<(Name, Vec<StoredEndorsement>)>,
@@ -134,6 +138,7 @@ impl AccessStore {
         rows.extend(change.thefts.and_then(|thefts| self.thefts.set(title, thefts)));
         rows.extend(change.blocked.and_then(|blocked| self.blocked.set(title, blocked)));
         rows.extend(change.removed_consents.and_then(|consents| self.removed_consents.set(title, consents)));
+        rows.extend(change.deed_meter.and_then(|meter| self.deed_meter.set(title, *meter)));
         rows.extend(change.requests.and_then(|requests| self.requests.set(title, requests)));
         rows.extend(change.endorsed.map(|(owner, list)| self.endorsements.set(title, &owner, list)));
     }
@@ -163,6 +168,7 @@ impl Directory {
             details_page: ByTitle::load(meta)?,
             details_since: ByTitle::load(meta)?,
             deed_length: ByTitle::load(meta)?,
+            deed_meter: ByTitle::load(meta)?,
             requests: ByTitle::load(meta)?,
             endorsements: Endorsements::load(meta)?,
         };

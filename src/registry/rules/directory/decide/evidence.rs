@@ -8,6 +8,7 @@ use crate::directory::access::store::AccessChange;
 use crate::directory::apply::Change;
 use crate::directory::operation::{Action, Operation, RecordChange, VerifiedOperation};
 use crate::directory::refusal::Refusal;
+use crate::directory::rules::WITH_BOUNDED_DEEDS;
 use crate::directory::signed_forms::{self, Endorsement, Naming, Parties, unmarked};
 use crate::directory::title::Event;
 use crate::directory::{Directory, frozen_text};
@@ -67,6 +68,12 @@ pub(super) fn decide_with_deed(
                 true => directory.charge_declaration(title, bytes, context)?,
                 false => directory.charge_step(title, change.allowances, bytes, context),
             };
+        }
+        change.access.step_cost = directory.step_cost(verified, &step, context.rules);
+        if let Some(cost) = change.access.step_cost.filter(|_| context.rules >= WITH_BOUNDED_DEEDS) {
+            let meter = directory.deed_meter(name);
+            meter.check(&cost)?;
+            change.access.deed_meter = Some(Box::new(meter.after(&cost)));
         }
         change.access.step = Some(Box::new(step));
     }

@@ -7,7 +7,7 @@
 pub const OLDEST: u16 = 7;
 /// The newest supported protocol version, which new clusters start with. Any change to replicated behaviour needs a new
 /// version and must preserve the earlier ones; the golden-log test checks this.
-pub const NEWEST: u16 = 19;
+pub const NEWEST: u16 = 20;
 
 /// Defines one documented constant per row, and checks at compile time that its version is supported.
 macro_rules! switches {
@@ -131,4 +131,6 @@ switches! {
     19 WITH_RECOVERY_SERIALS             "a recovery decision advances every zone's serial beyond those of the lost history";
     19 WITH_ACCESS_HISTORY               "titles record every signer, each change of access, and withdrawn grants";
     19 WITH_OWNER_SIGNATURES             "replicas keep the operations that publish keys or change a title's keys";
+
+    20 WITH_BOUNDED_DEEDS                "`history-per-day` bounds the growth of a title's deed";
 }

@@ -31,7 +31,7 @@ use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
 /// Buckets count in fractions of a byte, so that they drain a whole number of units per millisecond.
-const DAY_MS: u128 = 86_400_000;
+pub(super) const DAY_MS: u128 = 86_400_000;
 
 /// What a title had used at consensus time `at`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl Allowance {
 impl Directory {
     /// The title's allowances now, and the capacity of each bucket. Returns `None` if its zone has no limit.
     fn allowances(&self, title: &Title, context: Context) -> Option<(Allowances, u128)> {
-        let per_day = u128::from(self.safeguards_under(&title.zone, context.rules).history_per_day.0?.get());
+        let per_day = u128::from(self.history_per_day(&title.zone, context.rules)?);
         let Allowances { at, owners, delegates } = self.allowances.get(&title.name).copied().unwrap_or_default();
         let drained = per_day * u128::from(context.now.0.saturating_sub(at.0));
         let [owners, delegates] = [owners, delegates].map(|Allowance { used, restored, recovered }| Allowance {
@@ -101,7 +101,8 @@ impl Directory {
     }
 
     /// Charges the owners for a step of the deed, or counts it as restored with the rest. It neither refuses nor
-    /// overdraws, because a thief could otherwise prevent a rekey, or leave a debt to the next owners.
+    /// overdraws, because a thief could otherwise prevent a rekey, or leave a debt to the next owners. The
+    /// [deed's own meter](super::deed_meter) bounds the steps.
     pub(in crate::directory) fn charge_step(
         &self,
         title: &Title,

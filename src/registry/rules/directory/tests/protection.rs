@@ -2,6 +2,7 @@
 
 mod access;
 mod allowances;
+mod deed_growth;
 mod key_index;
 mod model;
 mod one_key;

@@ -6,11 +6,11 @@ use crate::limits;
 use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
     WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY, WITH_BACKGROUND_BULKS, WITH_BATCHED_RENEWAL, WITH_BEACONS,
-    WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET, WITH_FREE_RENEWALS,
-    WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_MEMBER_NAMES, WITH_NOTES,
-    WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PAID_READS, WITH_PLANNED_RETIREMENT, WITH_PROPOSALS, WITH_PROTECTION,
-    WITH_RECOVERY_SERIALS, WITH_REVOCATION, WITH_SIG0, WITH_SIGNING_WINDOW, WITH_TERMS, WITH_TIME_STAMPS,
-    WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
+    WITH_BOUNDED_DEEDS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET,
+    WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES,
+    WITH_MEMBER_NAMES, WITH_NOTES, WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PAID_READS, WITH_PLANNED_RETIREMENT,
+    WITH_PROPOSALS, WITH_PROTECTION, WITH_RECOVERY_SERIALS, WITH_REVOCATION, WITH_SIG0, WITH_SIGNING_WINDOW,
+    WITH_TERMS, WITH_TIME_STAMPS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_registry::internal::READ_PRICES;
 use torrens_zone::rdata::check_rdata;
@@ -173,6 +173,8 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_serials = of_serials.iter().filter(|_| rules >= WITH_RECOVERY_SERIALS);
     let of_details = values![MAX_WITHDRAWN_GRANTS MAX_GRANTS_PER_ENTRY DETAILS_PAGE MAX_ENDORSEMENT_BYTES_PER_NAME];
     let of_details = of_details.iter().filter(|_| rules >= WITH_ACCESS_HISTORY);
+    let of_deeds = values![STEP_INTERVAL_MS];
+    let of_deeds = of_deeds.iter().filter(|_| rules >= WITH_BOUNDED_DEEDS);
     values
         .iter()
         .chain(of_revocation)
@@ -205,6 +207,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_reads)
         .chain(of_serials)
         .chain(of_details)
+        .chain(of_deeds)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()
 }

@@ -6,6 +6,7 @@ use super::*;
 use crate::directory::rewind::Rewind;
 use crate::directory::safeguards::{HistoryLimit, Safeguards};
 use crate::directory::signed_forms::Naming;
+use crate::limits::STEP_INTERVAL_MS;
 use torrens_core::rows::Table;
 
 const LIMIT: usize = 2048;
@@ -23,13 +24,13 @@ fn limited() -> Case {
 }
 
 impl Case {
-    fn limit(&mut self, size: &str) {
+    pub(super) fn limit(&mut self, size: &str) {
         let safeguards = Safeguards { history_per_day: size.parse().unwrap(), ..Safeguards::default() };
         self.directory.set_safeguards(&name("example."), safeguards);
     }
 
     /// Changes a record until that is refused, and returns the number of accepted changes.
-    fn exhaust(&mut self, signer: u8) -> usize {
+    pub(super) fn exhaust(&mut self, signer: u8) -> usize {
         let attempt = |at| Some((at, self.act(set(&[&format!("t TXT {at}")]), &[signer]).err()?));
         let (accepted, refusal) = (0..100).find_map(attempt).expect("a refusal");
         assert_eq!(refusal.code(), "history-limit");
@@ -153,9 +154,11 @@ fn a_thief_cannot_use_up_what_a_recovery_restores() {
 fn steps_of_the_deed_are_charged_but_leave_no_debt() {
     let mut case = limited();
     for owner in [NEW_OWNER, OWNER].into_iter().cycle().take(40) {
+        case.now.0 += STEP_INTERVAL_MS;
         case.act(owned_by(owner, &delegating()), &[LOCK, NEW_OWNER, OWNER]).unwrap();
     }
     for recovery in [None, delegating().recovery].into_iter().cycle().take(40) {
+        case.now.0 += STEP_INTERVAL_MS;
         case.act(protect(Protection { recovery, ..delegating() }), &[LOCK, OWNER]).unwrap();
     }
     assert_eq!(case.exhaust(OWNER), 0);
