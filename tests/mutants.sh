@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks that the tests detect every planted bug. TORRENS_MUTANT=Name,Name selects some.
+# Checks that the tests detect every planted bug: mutants.sh build | planted | fixed REGEX
+# TORRENS_MUTANT=Name,Name selects some.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unset TORRENS_FIXED_BUG
@@ -22,22 +23,28 @@ has_result() {
   grep -Eq "^test (.*::)?$2 \.\.\. $1\$" <<<"$output"
 }
 
-cargo_test --no-run
-status=0
-rows=$(fixed_bugs)
-while read -r bug name; do
-  [[ ,${TORRENS_MUTANT:-$bug}, == *,"$bug",* ]] || continue
-  if ! has_result ok "$name"; then
-    tail -n 30 <<<"$output"
-    verdict="MISSING OR FAILING TEST" status=1
-  elif TORRENS_FIXED_BUG=$bug has_result FAILED "$name"; then
-    verdict="killed by"
-  else
-    verdict=SURVIVES status=1
-  fi
-  printf '%-28s %s %s\n' "$bug" "$verdict" "$name"
-done <<<"$rows"
+check_fixed_bugs() {
+  local status=0 rows
+  rows=$(fixed_bugs | grep -E "$1")
+  while read -r bug name; do
+    [[ ,${TORRENS_MUTANT:-$bug}, == *,"$bug",* ]] || continue
+    if ! has_result ok "$name"; then
+      tail -n 30 <<<"$output"
+      verdict="MISSING OR FAILING TEST" status=1
+    elif TORRENS_FIXED_BUG=$bug has_result FAILED "$name"; then
+      verdict="killed by"
+    else
+      verdict=SURVIVES status=1
+    fi
+    printf '%-28s %s %s\n' "$bug" "$verdict" "$name"
+  done <<<"$rows"
+  return "$status"
+}
 
+case $1 in
+build) cargo_test --no-run ;;
 # The simulators' search, the commit rule's vectors, and the bugs that torrens-threshold plants in its own tests.
-cargo_test --quiet planted_bug -- --nocapture || status=1
-exit "$status"
+planted) cargo_test --quiet planted_bug -- --nocapture ;;
+fixed) check_fixed_bugs "$2" ;;
+*) exit 2 ;;
+esac

@@ -9,6 +9,7 @@ export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0
 # Selects a Rust toolchain from conda-forge: use_toolchain NAME PACKAGE...
 use_toolchain() {
   local prefix=$work/rust-$1
+  CONDA=${CONDA:-$(command -v micromamba || command -v mamba || command -v conda || true)}
   if [ ! -e "$prefix/ready" ]; then
     rm -rf "$prefix"
     "${CONDA:?install micromamba or conda}" create --quiet --yes --prefix "$prefix" --override-channels -c conda-forge "${@:2}"

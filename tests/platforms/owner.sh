@@ -25,7 +25,8 @@ use_alone() {
 
 # The second build uses a source archive, and other directories for the source, the build and the dependencies.
 reproduce() {
-  git diff --quiet HEAD || { echo "error: commit your changes first" >&2 && exit 1; }
+  # The release tier rewrites its verdicts while it runs.
+  git diff --quiet HEAD -- . ':!.ci/verdicts.txt' || { echo "error: commit your changes first" >&2 && exit 1; }
   local cargo_home=${CARGO_HOME:-$HOME/.cargo} other="$work/second build"
   deploy/owner-binary.sh "$work/torrens-owner"
   rm -rf "$other/source" && mkdir -p "$other/source"

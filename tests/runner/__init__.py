@@ -1,1 +1,1 @@
-"""Runs the tests of all Rust test executables in one pool, and records how long each takes."""
+"""Runs the checks of `table`, and stores their results. `.ci/run --help` describes the options."""
