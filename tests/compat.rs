@@ -1,5 +1,5 @@
 //! Compatibility of the binary with earlier releases, checked against files that those releases wrote. The package in
-//! `tests/compat` checks the libraries, and `make compat` runs the old binaries. See `tests/compat/README.md`.
+//! `tests/compat` checks the libraries, and its `upgrade.py` runs the old binaries. See `tests/compat/README.md`.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use crate::support::process::Run;
 
 const RELEASES: [&str; 6] = ["5139d82", "a0e7fcb1", "b77f640c", "766affaf", "680fe25b", "e28d6614"];
 
-/// Runs one check of `fixture.py` in the virtual environment that `make test-all` creates.
+/// Runs one check of `fixture.py` in the virtual environment that `.ci/setup tests` creates.
 fn check(release: &str, name: &str) {
     let ports = Ports::take();
     let mut python = Command::new(concat!(env!("CARGO_TARGET_TMPDIR"), "/python/bin/python"));

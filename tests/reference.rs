@@ -7,7 +7,7 @@ use crate::support::testbed::Testbed;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/reference");
 
-/// Runs a Python test class in the virtual environment that `make test-all` creates.
+/// Runs a Python test class in the virtual environment that `.ci/setup tests` creates.
 fn unittest(class: &str) -> Command {
     let mut command = Command::new(concat!(env!("CARGO_TARGET_TMPDIR"), "/python/bin/python"));
     command.current_dir(SCRIPTS).args(["-B", "-m", "unittest", class]);

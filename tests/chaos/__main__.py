@@ -35,9 +35,10 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def replay_command(options: argparse.Namespace, seed: int) -> str:
-    words = [f"make chaos SEED={seed} SEEDS=1 REPLICAS={options.replicas} BINARY={options.binary}"]
-    words += [f"ROUNDS={options.rounds}"] if options.rounds != _ROUNDS else []
-    words += [f"FAULTS='{' '.join(options.faults)}'"] if options.faults != list(plan.FAULTS) else []
+    words = [f"PATH={Path(shutil.which('unbound') or '/usr/sbin/unbound').parent}:$PATH PYTHONPATH=tests"]
+    words += [f"python3 -m chaos --seed {seed} --replicas {options.replicas} --binary {options.binary}"]
+    words += [f"--rounds {options.rounds}"] if options.rounds != _ROUNDS else []
+    words += ["--faults", *options.faults] if options.faults != list(plan.FAULTS) else []
     return " ".join(words)
 
 

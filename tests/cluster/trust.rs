@@ -1,4 +1,4 @@
-//! First contact with a cluster. `make hosts` tests real installations, in containers.
+//! First contact with a cluster. `tests/hosts` tests real installations, in containers.
 
 #[expect(dead_code, reason = "the test has its own entry point")]
 #[path = "../../src/registry/client/examples/register.rs"]

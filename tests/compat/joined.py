@@ -2,7 +2,7 @@
 
 Its system directories are below `machine/`, and each command mounts them in a namespace of its own. `systemctl` only
 records its arguments, `systemd-run` runs its script directly, and an Unbound answers at the address of systemd-resolved.
-`make hosts` tests the real ones.
+tests/hosts tests the real ones.
 """
 
 import contextlib

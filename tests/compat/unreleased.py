@@ -15,14 +15,15 @@ from rustdoc import Api, Item
 from workspace import TARGET, Build
 
 LIST = ROOT / "tests/compat/surface/unreleased.txt"
-HEADER = "# The stable Rust items that the next release adds. `make lint-api WRITE=1` writes this list.\n"
-# With the same options as `make lint`, Cargo only reports the files that it already has.
+HEADER = "# The stable Rust items that the next release adds. `unreleased.py --write` writes this list.\n"
+# With the same options as the row `clippy`, Cargo only reports the files that it already has.
 CLIPPY = "clippy --locked --all-targets --message-format=json-render-diagnostics -- -D warnings"
 
+WRITE = "python3 tests/compat/unreleased.py --write"
 UNLISTED = f"""These stable items are not in {LIST.relative_to(ROOT)}. A release would make them permanent.
 Make each private, move it to an `internal` module, or start its documentation with "Unstable:".
-#[doc(hidden)] alone is not enough. If users need the item, run `make lint-api WRITE=1` and commit the list."""
-STALE = f"These entries of {LIST.relative_to(ROOT)} are not new stable items. Run `make lint-api WRITE=1`."
+#[doc(hidden)] alone is not enough. If users need the item, run `{WRITE}` and commit the list."""
+STALE = f"These entries of {LIST.relative_to(ROOT)} are not new stable items. Run `{WRITE}`."
 EXHAUSTIVE = "These new stable enums could never gain a variant. Mark them #[non_exhaustive]."
 
 
@@ -76,7 +77,7 @@ def check(api: Api, write: bool) -> list[str]:
     problems = {UNLISTED: added - entries, STALE: entries - added, EXHAUSTIVE: exhaustive}
     messages = ["\n    ".join([advice, *sorted(names)]) for advice, names in problems.items() if names]
     if entries == added and text != expected:
-        messages.append(f"{LIST.relative_to(ROOT)} needs sorting or formatting. Run `make lint-api WRITE=1`.")
+        messages.append(f"{LIST.relative_to(ROOT)} needs sorting or formatting. Run `{WRITE}`.")
     return messages
 
 

@@ -1,4 +1,4 @@
-"""Upgrades a cluster replica by replica under write load. `make compat` runs this.
+"""Upgrades a cluster replica by replica under write load. `.ci/run 'upgrade-*'` runs this.
 
 Usage: upgrade.py OLD_BINARY NEW_BINARY PORT_BASE [NEW_DEBUG_BINARY]
 

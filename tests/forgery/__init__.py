@@ -4,5 +4,5 @@
 root and the delegated zones, and `scenario` judges each resolver configuration.
 
 `leases` lists hostile DHCP leases, which `router` hands to the `dhcp_clients`, and `roaming` judges the lookups under each.
-`runs` lists the machines. Run them with `make forgery`.
+`runs` lists the machines. Run them with `.ci/run 'forgery-*'`.
 """

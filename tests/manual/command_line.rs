@@ -65,7 +65,7 @@ fn zone_check_reports_a_files_errors_as_its_result() {
 fn set(page: &str) -> String {
     let mut groff = Command::new("groff");
     groff.args(["-man", "-Tutf8", "-Kutf8", "-ww", "-P-cbou"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut groff = groff.stderr(Stdio::piped()).spawn().expect("groff is installed: `make setup` does it");
+    let mut groff = groff.stderr(Stdio::piped()).spawn().expect("groff is installed: `.ci/setup tests` does it");
     groff.stdin.take().unwrap().write_all(page.as_bytes()).unwrap();
     let run = groff.wait_with_output().unwrap();
     assert!(run.stderr.is_empty(), "{}\n{page}", String::from_utf8_lossy(&run.stderr));

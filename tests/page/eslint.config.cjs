@@ -1,4 +1,4 @@
-// For the scripts that replicas and the CLI serve to browsers. `make lint-scripts` installs these modules.
+// For the scripts that replicas and the CLI serve to browsers. .ci/lint-scripts installs these modules.
 const js = require("@eslint/js");
 const globals = require("globals");
 

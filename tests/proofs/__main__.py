@@ -17,7 +17,7 @@ MODULES = ["CommitRule", "Executable", "Agreement", "Vectors"]
 THEOREMS = ["agreement", "extent_agreement", "decide_sound", "replicas_agree", "meets_hypotheses_sound"]
 GRAPHS = 42
 PRELUDE = f"Require Import List {' '.join(MODULES)}. Import ListNotations. Set Printing Depth 1000000.\n"
-HEADER = "# Computed by Coq with `make proofs WRITE=1`. tests/proofs/README.md describes the format.\n"
+HEADER = "# Computed by Coq with `proofs --write`. tests/proofs/README.md describes the format.\n"
 
 
 def coqc(file: Path) -> str:
@@ -106,7 +106,7 @@ def main() -> None:
     if arguments.write:
         VECTORS.write_text(text)
     elif VECTORS.read_text() != text:
-        sys.exit(f"{VECTORS} is not what Coq computes; run `make proofs WRITE=1`")
+        sys.exit(f"{VECTORS} is not what Coq computes; run `PYTHONPATH=tests python3 -m proofs --write`")
     print("the vectors are up to date")
 
 

@@ -79,7 +79,7 @@ pub fn chromium_accepts(browser: &mut Browser, host: &str, port: u16) -> bool {
 /// What a program says to standard output.
 pub fn python(dir: &Path, arguments: &[&str]) -> String {
     let python = concat!(env!("CARGO_TARGET_TMPDIR"), "/python/bin/python");
-    let output = Command::new(python).current_dir(dir).args(arguments).output().expect("`make test-all` installs it");
+    let output = Command::new(python).current_dir(dir).args(arguments).output().expect("`.ci/setup tests` installs it");
     assert!(!output.stdout.is_empty() || output.stderr.is_empty(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -17,7 +17,7 @@ const PIN: &str = "1234";
 fn security_key() -> String {
     let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).join("security-key");
     let library = unpacked.join("usr/lib/openssh/regress/misc/sk-dummy/sk-dummy.so");
-    assert!(library.exists(), "{}: `make test-all` unpacks it there", library.display());
+    assert!(library.exists(), "{}: `.ci/setup tests` unpacks it there", library.display());
     // ssh-agent compares the resolved path with its list of allowed providers.
     library.canonicalize().unwrap().to_str().unwrap().to_owned()
 }

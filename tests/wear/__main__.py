@@ -1,4 +1,8 @@
-"""Checks that a replica's resources level off, or measures its running costs."""
+"""Checks that a replica's resources level off, or measures its running costs.
+
+The samples have each step's metrics, file sizes and allocations by size class. If "memory" grows but "allocated" does
+not, the heap is fragmenting. "Releasable" counts the free pages that the next checkpoint returns.
+"""
 
 import argparse
 import shutil

@@ -1,4 +1,4 @@
-//! Fixed bugs that `make mutants` plants again, to check that their regression tests detect them.
+//! Fixed bugs that `tests/mutants.sh` plants again, to check that their regression tests detect them.
 //!
 //! To add one, add a row below and undo its fix where [`FixedBug::is_planted`] holds. `tests/mutants.sh` reads the
 //! rows, so keep the name and each `=> test` on separate lines. Each test must pass without the bug and fail with it.

@@ -4,11 +4,11 @@
 //! that thread then has that bug. Without the feature, [`planted`] is the constant `false` and no mutant code is
 //! compiled.
 //!
-//! `make mutants` first checks that the unmodified code shows no violation, then searches for each mutant with the
-//! regular simulators and checkers. For each one it prints the checker that detected it, the kind of run, the number of
-//! runs and the time taken. It fails if any mutant survives.
+//! `.ci/run mutants-planted` first checks that the unmodified code shows no violation, then searches for each mutant
+//! with the regular simulators and checkers. For each one it prints the checker that detected it, the kind of run, the
+//! number of runs and the time taken. It fails if any mutant survives.
 //!
-//! `TORRENS_MUTANT=FenceSkipped,CoinUnchecked make mutants` tests only the named mutants and prints the checkers'
+//! `TORRENS_MUTANT=FenceSkipped,CoinUnchecked` selects only the named mutants and prints the checkers'
 //! messages; `None` selects the unmodified code. `TORRENS_RUNS=simulation` restricts the search to full-replica
 //! simulations, and `cluster`, `races` and `scenario` select the other kinds of run. Not every mutant is detectable in
 //! every kind.

@@ -1,6 +1,6 @@
 //! The only module that uses a replica's shares of the state root key and the sealing key.
 //!
-//! `make lint-release` rejects any other caller. `docs/auditors/audit-scope.md` lists the uses of the other shares.
+//! `.ci/run clippy-release` rejects any other caller. `docs/auditors/audit-scope.md` lists the uses of the other shares.
 #![allow(clippy::disallowed_methods, reason = "this module is the boundary")]
 
 use crate::heads::HeadSigning;

@@ -1,7 +1,7 @@
 //! The only module that hands messages to the signing scheduler. It has one function for each kind of signed object.
 //!
 //! No function accepts plain bytes: each builds its message, or takes a type that only a builder or a linter returns.
-//! `make lint-release` rejects any other caller of the scheduler. `docs/auditors/audit-scope.md` traces each function
+//! `.ci/run clippy-release` rejects any other caller of the scheduler. `docs/auditors/audit-scope.md` traces each function
 //! back to its authorization.
 #![allow(clippy::disallowed_methods, reason = "this module is the boundary")]
 

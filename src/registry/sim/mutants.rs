@@ -1,4 +1,4 @@
-//! Checks that the simulators detect every planted bug. `make mutants` prints the table.
+//! Checks that the simulators detect every planted bug. `.ci/run mutants-planted` prints the table.
 //!
 //! The search for each mutant uses the ordinary simulators and checks, in this order:
 //!

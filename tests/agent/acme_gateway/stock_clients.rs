@@ -9,7 +9,7 @@ use crate::support::owner::NAME;
 use crate::support::process::{Process, Run};
 use crate::support::testbed::Testbed;
 
-/// `make test-long` installs current releases here.
+/// `.ci/setup long-tests` installs current releases here.
 const CURRENT: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/clients/bin");
 const DEBIAN: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/servers/bin");
 const REMEDY: &str = "delete the client's stored account";

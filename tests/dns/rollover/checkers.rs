@@ -16,7 +16,7 @@ use crate::support::namespace::in_namespace;
 use crate::support::process::Run;
 use crate::support::testbed::Testbed;
 
-/// `make test-long` installs it.
+/// `.ci/setup long-tests` installs it.
 const DNSVIZ: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/python/bin/dnsviz");
 /// There is no MX record at the apex, because DNSViz 0.11.2 crashes if its target is in the zone.
 const RECORDS: &str = "@ SOA ns0 hostmaster 1 4h 1h 1w 1h\nwww A 192.0.2.80\nalias CNAME www\n*.wild A 192.0.2.81\n";

@@ -1,4 +1,4 @@
-//! Any bytes as a request of an ACME client, and as an ordered one: `make fuzz TARGETS=acme_request`.
+//! Any bytes as a request of an ACME client, and as an ordered one.
 #![no_main]
 
 #[path = "../../support/acme_input.rs"]

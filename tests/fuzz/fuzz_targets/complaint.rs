@@ -1,4 +1,4 @@
-//! Any bytes as edits to a valid complaint: `make fuzz TARGETS=complaint`.
+//! Any bytes as edits to a valid complaint.
 #![no_main]
 
 #[path = "../../support/crypto_input/mod.rs"]

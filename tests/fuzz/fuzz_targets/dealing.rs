@@ -1,4 +1,4 @@
-//! Any bytes as edits to a valid dealing: `make fuzz TARGETS=dealing`.
+//! Any bytes as edits to a valid dealing.
 #![no_main]
 
 #[path = "../../support/crypto_input/mod.rs"]

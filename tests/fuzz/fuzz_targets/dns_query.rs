@@ -1,4 +1,4 @@
-//! Any bytes as a DNS message: `make fuzz TARGETS=dns_query`.
+//! Any bytes as a DNS message.
 #![no_main]
 
 #[path = "../../support/example_zone.rs"]

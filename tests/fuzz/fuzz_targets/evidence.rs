@@ -1,4 +1,4 @@
-//! Any bytes as an auditor's evidence: `make fuzz TARGETS=evidence`.
+//! Any bytes as an auditor's evidence.
 #![no_main]
 
 #[path = "../../support/evidence_input.rs"]

@@ -1,4 +1,4 @@
-//! Any bytes as inherited state: `make fuzz TARGETS=inherited_state`.
+//! Any bytes as inherited state.
 #![no_main]
 
 #[path = "../../support/inherited_input.rs"]

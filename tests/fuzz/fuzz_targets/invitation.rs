@@ -1,4 +1,4 @@
-//! Any bytes as messages of the invitation exchange: `make fuzz TARGETS=invitation`.
+//! Any bytes as messages of the invitation exchange.
 #![no_main]
 
 #[path = "../../support/invitation_input.rs"]

@@ -1,4 +1,4 @@
-//! Any bytes as a block: `make fuzz TARGETS=order_block`. The committee's keys are drawn
+//! Any bytes as a block. The committee's keys are drawn
 //! from a fixed seed, and the corpus has blocks that they signed.
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Any bytes as a deed, an endorsement or a pin: `make fuzz TARGETS=owner_signatures`.
+//! Any bytes as a deed, an endorsement or a pin.
 #![no_main]
 
 #[path = "../../support/owner_signature_input.rs"]

@@ -1,4 +1,4 @@
-//! Any bytes as frames of a link: `make fuzz TARGETS=peer_frame`.
+//! Any bytes as frames of a link.
 #![no_main]
 
 use torrens::peer::frame::Frame;

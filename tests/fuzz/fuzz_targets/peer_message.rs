@@ -1,4 +1,4 @@
-//! Any bytes as a message of a peer or of a forced recovery, or as a sparse manifest: `make fuzz TARGETS=peer_message`.
+//! Any bytes as a message of a peer or of a forced recovery, or as a sparse manifest.
 #![no_main]
 
 use torrens::client::internal::decision::{Report, Submission};

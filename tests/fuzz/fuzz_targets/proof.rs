@@ -1,4 +1,4 @@
-//! Any bytes as edits to a valid proof: `make fuzz TARGETS=proof`.
+//! Any bytes as edits to a valid proof.
 #![no_main]
 
 #[path = "../../support/crypto_input/mod.rs"]

@@ -1,4 +1,4 @@
-//! Any bytes as a proposal or statement: `make fuzz TARGETS=proposal`.
+//! Any bytes as a proposal or statement.
 #![no_main]
 
 #[path = "../../support/proposal_input.rs"]

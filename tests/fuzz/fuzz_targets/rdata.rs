@@ -1,4 +1,4 @@
-//! Any bytes as the data of a record: `make fuzz TARGETS=rdata`.
+//! Any bytes as the data of a record.
 #![no_main]
 
 #[allow(dead_code)] // Two targets share the file.

@@ -1,4 +1,4 @@
-//! Validly signed peer messages with boundary values: `make fuzz TARGETS=signed_peer_message`.
+//! Validly signed peer messages with boundary values.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

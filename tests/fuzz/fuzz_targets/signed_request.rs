@@ -1,4 +1,4 @@
-//! Validly signed requests with boundary values: `make fuzz TARGETS=signed_request`.
+//! Validly signed requests with boundary values.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

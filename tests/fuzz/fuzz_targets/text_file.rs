@@ -1,4 +1,4 @@
-//! Any bytes as a key, card or cluster file: `make fuzz TARGETS=text_file`.
+//! Any bytes as a key, card or cluster file.
 #![no_main]
 
 #[path = "../../support/text_input.rs"]

@@ -1,4 +1,4 @@
-//! Any bytes as a request to the API of `torrens ui`: `make fuzz TARGETS=ui_request`.
+//! Any bytes as a request to the API of `torrens ui`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,4 +1,4 @@
-//! Any bytes as an UPDATE message: `make fuzz TARGETS=update_message`.
+//! Any bytes as an UPDATE message.
 #![no_main]
 
 #[path = "../../support/update_input.rs"]

@@ -1,4 +1,4 @@
-//! Any bytes as a zone's master file: `make fuzz TARGETS=zone_file`.
+//! Any bytes as a zone's master file.
 #![no_main]
 
 #[allow(dead_code)] // Two targets share the file.
