@@ -40,6 +40,12 @@ install -m 644 -t "$doc" ../README.md ../CHANGELOG.md ../CONTRIBUTING.md ../SECU
 (cd .. && find docs -name '*.md' -o -name '*.json' -o -name '*.png' -o -name '*.svg') | while read -r file; do
   install -D -m 644 "../$file" "$doc/$file"
 done
+grep -v '^#' ../docs/redirects.txt | while read -r old new; do
+  case $old in
+  *'#'*) printf '\n## %s\n\nSee [%s](%s).\n' "$(echo "${old#*#}" | sed 's/-/ /g; s/./\u&/')" "$new" "$new" ;;
+  *) echo "This page has moved to [$new]($new)." ;;
+  esac >>"$doc/docs/${old%#*}"
+done
 install -D -m 644 -t "$doc/config" ../config/*.toml
 install -D -m 644 -t "$doc/deploy" Containerfile ./*.conf ./*.yaml torrens-*.service
 install -D -m 644 -t "$doc/deploy/prometheus" prometheus/*

@@ -1,7 +1,7 @@
 """Builds the manual with mdBook and checks the site's links. Usage: build.py OUTPUT_DIRECTORY
 
 The table of contents follows docs/README.md. Source files that the pages link to are published as plain text.
-Forwarding pages, which keep the paths of earlier releases working, become redirects.
+docs/redirects.txt keeps the paths of earlier releases working.
 """
 
 import re
@@ -19,7 +19,6 @@ ROOT = HERE.parents[1]
 INDEX = ROOT / "docs/README.md"
 # The first two alternatives skip code.
 LINK = re.compile(r"```.*?```|`[^`]*`|\]\((?!\w+:)([^)#\s]+)", re.DOTALL)
-FORWARDING = re.compile(r"(?:\AThis page has moved to|^## (.*)\n\nSee) \[.*?\]\((.*?)\)", re.MULTILINE)
 SHOWN_BY_BROWSERS = (".png", ".svg", ".json", ".txt")
 
 
@@ -71,13 +70,12 @@ class Sources:
 
 
 def redirects() -> Iterator[str]:
-    """A table for book.toml, with a redirect for each forwarding page and for each of its headings."""
+    """A table for book.toml."""
     yield "\n[output.html.redirect]\n"
-    for page in sorted(INDEX.parent.glob("*.md")):
-        if FORWARDING.match(text := page.read_text()):
-            for heading, target in FORWARDING.findall(text):
-                fragment = heading and "#" + heading.lower().replace(" ", "-")
-                yield f'"/docs/{page.stem}.html{fragment}" = "{target.replace(".md", ".html")}"\n'
+    for line in (ROOT / "docs/redirects.txt").read_text().splitlines():
+        if not line.startswith("#"):
+            old, new = line.replace(".md", ".html").split()
+            yield f'"/docs/{old}" = "{new}"\n'
 
 
 def mark_prose(cell: re.Match[str]) -> str:

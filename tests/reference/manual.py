@@ -153,19 +153,19 @@ class Links(unittest.TestCase):
     def test_index_lists_every_page(self):
         listed = set(re.findall(r"^\| \[[^\]]+\]\(([\w/-]+\.md)\)", read("docs/README.md"), re.M))
         present = {str(page.relative_to(ROOT / "docs")) for page in (ROOT / "docs").rglob("*.md")}
-        self.assertEqual(listed, present - {"README.md"} - self.forwarding_pages())
-
-    def forwarding_pages(self) -> set[str]:
-        return {page.name for page in (ROOT / "docs").glob("*.md") if read(page).startswith("This page has moved to [")}
+        self.assertEqual(listed, present - {"README.md"})
 
     def test_released_links(self) -> None:
-        """Each link still leads to its page, and no other forwarding page exists."""
-        for link in RELEASED_LINKS:
+        """Each link still leads to its page, and no other redirect exists."""
+        redirects = dict(line.split() for line in read("docs/redirects.txt").splitlines() if not line.startswith("#"))
+        released = {*RELEASED_LINKS, *(link.partition("#")[0] for link in RELEASED_LINKS)}
+        self.assertLessEqual(redirects.keys(), released)
+        for link in sorted(released):
             with self.subTest(link):
-                page, _, anchor = link.partition("#")
+                self.assertFalse(link in redirects and (ROOT / "docs" / link.partition("#")[0]).exists())
+                page, _, anchor = redirects.get(link, link).partition("#")
                 self.assertTrue((ROOT / "docs" / page).is_file())
                 self.assertTrue(not anchor or anchor in anchors(f"docs/{page}"))
-        self.assertLessEqual(self.forwarding_pages(), {link.partition("#")[0] for link in RELEASED_LINKS})
 
     def test_links_in_code_and_units(self) -> None:
         files = [it for name in ("deploy", "config") for it in (ROOT / name).rglob("*") if it.is_file()]
@@ -176,7 +176,6 @@ class Links(unittest.TestCase):
         for page, anchor in sorted(links - {("mahi-mahi.md", "")}):
             with self.subTest(page):
                 self.assertTrue((ROOT / "docs" / page).is_file())
-                self.assertNotIn(page, self.forwarding_pages())
                 self.assertTrue(not anchor or anchor in anchors(f"docs/{page}"))
 
 
