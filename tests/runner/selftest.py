@@ -12,6 +12,7 @@ import time
 import unittest
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from itertools import pairwise
 from pathlib import Path
 
 from drills import procedures
@@ -82,7 +83,7 @@ class Runner(unittest.TestCase):
 
     def assert_child_ends(self) -> None:
         command = ["ps", "-o", "stat=", "-p", (self.root / "child").read_text().strip()]
-        self.eventually(lambda: subprocess.run(command, capture_output=True).stdout[:1] in (b"", b"Z"))
+        self.eventually(lambda: subprocess.run(command, capture_output=True, check=False).stdout[:1] in (b"", b"Z"))
 
     def resume_after(self, number: signal.Signals) -> None:
         self.rows = [row("a"), row("b", HANG), row("c")]
@@ -224,7 +225,7 @@ class Table(unittest.TestCase):
 
     def test_tiers_nest(self) -> None:
         tiers = [set(select(table.ROWS, [it])) for it in TIERS]
-        for smaller, larger in zip(tiers, tiers[1:], strict=False):
+        for smaller, larger in pairwise(tiers):
             self.assertLess(smaller, larger)
         self.assertEqual(tiers[-1], set(table.ROWS))
 
