@@ -128,7 +128,7 @@ FORGERY = {
 _ROWS = (
     Row("rustfmt", "commit", "cargo fmt --all --check", CODE, minutes=5),
     rust("unit", "commit", CODE, "", "torrens_sim scenarios::golden::", tools="build"),
-    rust("smoke", "test", DOCS, *SMOKE, tools="smoke"),
+    rust("smoke", "test", EVERYTHING, *SMOKE, tools="smoke"),
     # Clippy runs while the next row's packages are installed. It is not part of `make test`, where the new lints of a
     # user's later Rust would fail. `stable-api` repeats this command to reuse its output, so change both together.
     lint("clippy", "cargo clippy --locked --all-targets -- -D warnings"),
