@@ -22,7 +22,7 @@ mod stalls;
 mod tests;
 
 use self::lag::Lag;
-use self::stalls::{Kind, Stalls, Step};
+use self::stalls::{Kind, Stalls, Steps};
 use crate::limits::{
     IN_STEP_ROUNDS, LAGGING_ROUNDS, MAX_BLOCK_DELAY_TICKS, REACHABLE_TICKS, URGENT_BYTES_PER_TICK_FACTOR,
     WAITING_BYTES_PER_TICK_FACTOR, WAITING_LINGER_TICKS,
@@ -31,10 +31,12 @@ use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
 use torrens_order::VerifiedBlock;
-use torrens_state::Machine;
 use torrens_state::epochs::Phase;
 use torrens_state::message::PeerMessage;
-use torrens_threshold::internal::{oldest_ecdsa_message, oldest_rsa_task, oldest_unfinished_sharing};
+use torrens_state::{Epochal, Machine};
+use torrens_threshold::internal::{
+    oldest_ecdsa_message, oldest_rsa_task, oldest_unfinished_sharing, open_ecdsa_bindings,
+};
 
 #[derive(Default)]
 pub(crate) struct Backpressure {
@@ -105,43 +107,63 @@ impl<H: Host> Replica<H> {
     }
 
     fn stalled_work(&mut self) -> Vec<Kind> {
-        let time = stalls::Time {
-            round: self.order.quorum_round(),
-            is_delaying: self.delays_block(),
-            has_flooder: self.members.iter().any(|peer| !self.peer_budgets.accepts_payload_of(*peer)),
-        };
-        let steps = Kind::ALL.map(|kind| (kind, self.next_step(kind)));
+        let time = stalls::Time { round: self.order.quorum_round(), is_delaying: self.delays_block() };
+        let pending = Kind::ALL.map(|kind| (kind, self.pending_steps(kind)));
         let stalls = &mut self.backpressure.stalls;
-        steps.into_iter().filter(|(kind, step)| stalls.observe(*kind, *step, time)).map(|(kind, _)| kind).collect()
+        pending.into_iter().filter(|(kind, steps)| stalls.observe(*kind, *steps, time)).map(|(kind, _)| kind).collect()
     }
 
-    /// Identifies what work of this kind waits for. A faulty member can change it only by completing that step.
-    fn next_step(&self, kind: Kind) -> Option<Step> {
+    fn needs_flooder(&self) -> bool {
+        let committee = &self.public.committee;
+        let is_throttled = |seat: &ReplicaId| !self.peer_budgets.accepts_payload_of(self.members[seat.index()]);
+        let throttled: ReplicaSet = committee.ids().filter(is_throttled).collect();
+        !throttled.is_empty() && !committee.is_quorum(self.order.recent_authors(0).difference(throttled))
+    }
+
+    /// Identifies what work of this kind waits for. A faulty member can change it only by completing those steps.
+    fn pending_steps(&self, kind: Kind) -> Option<Steps> {
         let core = self.machine.core();
-        let transition = core.epochs.transition.as_ref();
+        let transition = core.epochs.transition.as_ref().map(|transition| Steps::one(transition.key_entry.0, 0));
         let sharing = || oldest_unfinished_sharing(&core.keys);
         match kind {
-            Kind::Ecdsa => oldest_ecdsa_message(&core.scheduler).map(|(task, index)| Step(task.0, index)),
-            Kind::Rsa => oldest_rsa_task(&core.scheduler).map(|task| Step(task.0, 0)),
-            Kind::StateRoot => self.heads.awaits_shares().then(|| Step(self.heads.agreed_height(), 0)),
-            Kind::Sharing => sharing().map(|(number, is_selected)| Step(number.0, is_selected.into())),
-            Kind::Confirmations => transition
-                .filter(|transition| transition.phase == Phase::Resharing && sharing().is_none())
-                .map(|transition| Step(transition.key_entry.0, 0)),
-            Kind::Newcomers => transition.map(|transition| Step(transition.key_entry.0, 0)),
+            Kind::Ecdsa => oldest_ecdsa_message(&core.scheduler).map(|(task, index)| Steps::one(task.0, index)),
+            Kind::Bindings => open_ecdsa_bindings(&core.scheduler)
+                .map(|open| Steps { oldest: (*open.start(), 0), newest: (*open.end(), 0) }),
+            Kind::Rsa => oldest_rsa_task(&core.scheduler).map(|task| Steps::one(task.0, 0)),
+            Kind::StateRoot => self.heads.awaits_shares().then(|| Steps::one(self.heads.agreed_height(), 0)),
+            Kind::Sharing => sharing().map(|(number, is_selected)| Steps::one(number.0, is_selected.into())),
+            Kind::Confirmations => transition.filter(|_| sharing().is_none() && self.transition_awaits_members()),
+            Kind::Newcomers => transition,
+            Kind::Flood => self.needs_flooder().then_some(Steps::one(0, 0)),
         }
+    }
+
+    /// Whether a resharing could not end even if all its newcomers were ready.
+    fn transition_awaits_members(&self) -> bool {
+        let core = self.machine.core();
+        let Some(transition) = core.epochs.transition.as_ref().filter(|it| it.phase == Phase::Resharing) else {
+            return false;
+        };
+        let awaited: ReplicaSet = core.epochs.awaited(&core.keys).iter().map(|member| member.peer_id).collect();
+        let ready = transition.seats(|it| !awaited.contains(it.peer_id) || self.seat_of(it.peer_id).is_none());
+        !transition.committee.is_quorum(ready) || self.machine.endorsement_message().is_some()
     }
 
     fn update_wait(&mut self, stalled: &[Kind]) {
         let needs_members = stalled.iter().any(|kind| *kind != Kind::Newcomers);
-        if !self.needed_laggards(needs_members, LAGGING_ROUNDS).is_empty() {
+        // A flooder's rounds are so large that a member can trail by one for good.
+        let rounds = if stalled.contains(&Kind::Flood) { 0 } else { LAGGING_ROUNDS };
+        let needed = self.needed_laggards(needs_members, rounds);
+        if !needed.is_empty() {
             let wait = self.backpressure.wait.get_or_insert_default();
+            wait.peers = wait.peers.union(needed);
             wait.needs_members |= needs_members;
             wait.quiet_ticks = 0;
         }
         let Some(mut wait) = self.backpressure.wait.take() else { return };
         let lagging = self.needed_laggards(wait.needs_members, IN_STEP_ROUNDS);
-        let is_catching_up = lagging.iter().any(|peer| self.backpressure.lag.is_behind(peer));
+        let is_catching_up =
+            self.other_members().any(|peer| lagging.contains(peer) && self.backpressure.lag.is_behind(peer));
         let is_urgent = is_catching_up && stalled.iter().any(|kind| kind.is_key_generation());
         let rate = bytes_per_tick(self.members.len(), is_urgent);
         // One tick's bytes may pass in advance, so that small rounds do not wait for a tick each.
@@ -162,7 +184,9 @@ impl<H: Host> Replica<H> {
             let last = self.seat_of(*peer).map(|seat| self.order.seen(seat).max(self.order.base()));
             last.is_some_and(|round| round.saturating_add(rounds) < self.order.quorum_round())
         };
-        let members = self.other_members().filter(|peer| needs_members && (trails(peer) || lag.is_behind(*peer)));
+        // This replica drops the blocks of a throttled member, which therefore only seems to lag.
+        let members = self.other_members().filter(|peer| needs_members && self.peer_budgets.accepts_payload_of(*peer));
+        let members = members.filter(|peer| trails(peer) || lag.is_behind(*peer));
         let newcomers = self.machine.membership().joining.iter().map(|newcomer| newcomer.peer_id);
         let newcomers = newcomers.filter(|peer| stalls.is_stalled(Kind::Newcomers) && lag.is_behind(*peer));
         members.chain(newcomers).filter(|peer| self.is_reachable(*peer)).collect()

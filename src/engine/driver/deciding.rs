@@ -3,7 +3,7 @@
 use rand_core::RngCore;
 
 use crate::handover::Credentials;
-use crate::limits::{CONVERGENCE_ROUNDS, CONVERGENCE_TICKS};
+use crate::limits::{CONVERGENCE_ROUNDS, CONVERGENCE_TICKS, MIN_ANSWER_ROUNDS};
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
@@ -163,10 +163,13 @@ impl<H: Host> Replica<H> {
         }
         self.deciding.idle.1 = 0;
         let top = self.order.quorum_round();
-        let rounds = [top, top.saturating_sub(CONVERGENCE_ROUNDS).max(self.order.base())];
+        // An answer may have only a few rounds.
+        let depths = (0..=CONVERGENCE_ROUNDS).step_by(MIN_ANSWER_ROUNDS);
+        let rounds: Vec<u64> = depths.map(|depth| top.saturating_sub(depth).max(self.order.base())).collect();
         let ask = |to| {
-            let fetch = |above| Effect::Send { to, message: PeerMessage::Fetch { refs: Vec::new(), above } };
-            rounds.map(fetch).into_iter().chain(self.heads.offer_head(to))
+            let fetch =
+                move |&above: &u64| Effect::Send { to, message: PeerMessage::Fetch { refs: Vec::new(), above } };
+            rounds.iter().map(fetch).chain(self.heads.offer_head(to))
         };
         self.other_members().flat_map(ask).collect()
     }

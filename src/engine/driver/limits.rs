@@ -196,8 +196,10 @@ pub(crate) const STALL_TICKS: u64 = 20;
 pub(crate) const STALL_ROUNDS: u64 = 36;
 /// The same for signatures. One without an ECDSA presignature takes up to 75 if spare dealers step in.
 pub(crate) const SIGNING_STALL_ROUNDS: u64 = 96;
-/// A step that has taken this many times as long needs only that fraction of the rounds. A faulty member can slow them.
+/// A step that has taken this many times as long needs only that fraction of the rounds. For signatures it is twice this.
 pub(crate) const SLOW_STALL_FACTOR: u64 = 3;
+/// Ticks for which the quorum may need a throttled member before the others wait for one that lags: 2 s.
+pub(crate) const FLOOD_STALL_TICKS: u64 = 8;
 /// Ticks of an epoch change after which the members wait for its newcomers: 5 minutes, in which most copy the state.
 pub(crate) const NEWCOMER_STALL_TICKS: u64 = 1200;
 /// Rounds by which a member's last block must trail for a wait to start. Scheduling alone causes less.
@@ -208,7 +210,7 @@ pub(crate) const IN_STEP_ROUNDS: u64 = 3;
 pub(crate) const REACHABLE_TICKS: u64 = 40;
 /// Bytes of blocks per tick while a needed peer lags, divided by the square of the number of members: 16 KiB/s with four.
 pub(crate) const WAITING_BYTES_PER_TICK_FACTOR: usize = 256;
-/// The same while that peer is catching up and key generation has stalled: 1 KiB/s with four.
+/// The same while a member is catching up and key generation has stalled: 1 KiB/s with four.
 pub(crate) const URGENT_BYTES_PER_TICK_FACTOR: usize = 16;
 /// The longest delay of a block, in ticks: 30 s, in which the minimum bandwidth carries the largest blocks of all members.
 pub(crate) const MAX_BLOCK_DELAY_TICKS: u64 = 120;

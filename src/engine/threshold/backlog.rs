@@ -2,6 +2,8 @@
 //!
 //! A replica watches these values to detect a stall. FROST is absent: every quorum contains enough correct signers.
 
+use std::ops::RangeInclusive;
+
 use crate::keygen::Keys;
 use crate::keys::KeyNumber;
 use crate::scheduler::Scheduler;
@@ -11,6 +13,11 @@ use torrens_core::label::Label;
 /// The task and index of the oldest message without an ECDSA signature.
 pub fn oldest_ecdsa_message<L: Label>(scheduler: &Scheduler<L>) -> Option<(TaskId, u32)> {
     scheduler.ecdsa()?.tasks.oldest_unsigned()
+}
+
+/// The numbers of the oldest and the newest group of messages that have ECDSA presignatures, and wait for shares.
+pub fn open_ecdsa_bindings<L: Label>(scheduler: &Scheduler<L>) -> Option<RangeInclusive<u64>> {
+    scheduler.ecdsa()?.open_bindings()
 }
 
 /// The oldest RSA task in progress, if some members lack the key. Only founders have it.

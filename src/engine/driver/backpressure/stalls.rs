@@ -5,12 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits::{NEWCOMER_STALL_TICKS, SIGNING_STALL_ROUNDS, SLOW_STALL_FACTOR, STALL_ROUNDS, STALL_TICKS};
+use crate::limits::{
+    FLOOD_STALL_TICKS, NEWCOMER_STALL_TICKS, SIGNING_STALL_ROUNDS, SLOW_STALL_FACTOR, STALL_ROUNDS, STALL_TICKS,
+};
 
 /// Work that can need a member outside the ordering quorum.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Kind {
     Ecdsa,
+    /// All ECDSA messages that have presignatures. A faulty member could otherwise sign only the oldest one at a time.
+    Bindings,
     Rsa,
     StateRoot,
     /// The generation or resharing of a key.
@@ -19,29 +23,53 @@ pub(super) enum Kind {
     Confirmations,
     /// An epoch change needs all its newcomers.
     Newcomers,
+    /// Ordering itself, while the quorum needs a member that is throttled for useless payload. Each round then takes seconds,
+    /// and adds as many bytes as the minimum bandwidth carries.
+    Flood,
 }
 
 impl Kind {
-    pub const ALL: [Self; 6] =
-        [Self::Ecdsa, Self::Rsa, Self::StateRoot, Self::Sharing, Self::Confirmations, Self::Newcomers];
+    pub const ALL: [Self; 8] = [
+        Self::Ecdsa,
+        Self::Bindings,
+        Self::Rsa,
+        Self::StateRoot,
+        Self::Sharing,
+        Self::Confirmations,
+        Self::Newcomers,
+        Self::Flood,
+    ];
 
     /// Such work is rare, and each restart of a member sets it back. A replica therefore waits for it more readily.
     pub fn is_key_generation(self) -> bool {
         matches!(self, Self::Sharing | Self::Confirmations)
     }
 
-    fn patience(self) -> u64 {
-        if self == Self::Newcomers { NEWCOMER_STALL_TICKS } else { STALL_TICKS }
-    }
-
-    fn rounds(self) -> u64 {
-        if matches!(self, Self::Ecdsa | Self::Rsa) { SIGNING_STALL_ROUNDS } else { STALL_ROUNDS }
+    /// Whether a step has stalled after this many ticks and rounds. A faulty member can slow the rounds, so a much longer
+    /// time needs fewer of them.
+    fn has_stalled(self, ticks: u64, rounds: u64) -> bool {
+        let (patience, needed, factor) = match self {
+            Self::Ecdsa | Self::Bindings | Self::Rsa => (STALL_TICKS, SIGNING_STALL_ROUNDS, 2 * SLOW_STALL_FACTOR),
+            Self::StateRoot | Self::Sharing | Self::Confirmations => (STALL_TICKS, STALL_ROUNDS, SLOW_STALL_FACTOR),
+            Self::Flood => (FLOOD_STALL_TICKS, 0, 1),
+            Self::Newcomers => (NEWCOMER_STALL_TICKS, STALL_ROUNDS, 1),
+        };
+        [1, factor].into_iter().any(|factor| ticks > patience * factor && rounds >= needed / factor)
     }
 }
 
-/// Identifies one step among those of its kind.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Step(pub u64, pub u32);
+/// The steps of one kind that are pending and should complete together.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Steps {
+    pub oldest: (u64, u32),
+    pub newest: (u64, u32),
+}
+
+impl Steps {
+    pub fn one(number: u64, part: u32) -> Self {
+        Self { oldest: (number, part), newest: (number, part) }
+    }
+}
 
 /// What consensus is doing at a tick.
 #[derive(Clone, Copy)]
@@ -49,8 +77,6 @@ pub(super) struct Time {
     pub round: u64,
     /// This replica is delaying its block. That time does not count, or one wait would cause the next.
     pub is_delaying: bool,
-    /// A member is throttled for useless payload. Rounds that need it take seconds each, so they are not counted.
-    pub has_flooder: bool,
 }
 
 #[derive(Default)]
@@ -60,26 +86,26 @@ pub(super) struct Stalls {
 }
 
 struct Watch {
-    step: Step,
+    steps: Steps,
     first_round: u64,
     ticks: u64,
     is_stalled: bool,
 }
 
 impl Stalls {
-    /// Records the next step of this kind at a tick, and returns whether it has stalled.
-    pub fn observe(&mut self, kind: Kind, step: Option<Step>, time: Time) -> bool {
+    /// Records the pending steps of this kind at a tick, and returns whether they have stalled.
+    pub fn observe(&mut self, kind: Kind, steps: Option<Steps>, time: Time) -> bool {
         let earlier = self.watches.insert(kind, None);
-        let Some(step) = step else { return false };
+        let Some(steps) = steps else { return false };
         // The age of a step that this replica finds at its start is unknown.
         let is_stalled = earlier.is_none() && kind.is_key_generation();
-        let new = Watch { step, first_round: time.round, ticks: 0, is_stalled };
-        let mut watch = earlier.flatten().filter(|watch| watch.step == step).unwrap_or(new);
+        let new = Watch { steps, first_round: time.round, ticks: 0, is_stalled };
+        let is_pending = |watch: &Watch| (watch.steps.oldest..=watch.steps.newest).contains(&steps.oldest);
+        let mut watch = earlier.flatten().filter(is_pending).unwrap_or(new);
         watch.ticks += u64::from(!time.is_delaying);
         // Without rounds, a partition or a long round trip explains the time.
-        let rounds = if time.has_flooder { u64::MAX } else { time.round.saturating_sub(watch.first_round) };
-        let has_outlasted = |factor: u64| watch.ticks > kind.patience() * factor && rounds >= kind.rounds() / factor;
-        watch.is_stalled |= has_outlasted(1) || has_outlasted(SLOW_STALL_FACTOR);
+        let rounds = time.round.saturating_sub(watch.first_round);
+        watch.is_stalled |= kind.has_stalled(watch.ticks, rounds);
         let is_stalled = watch.is_stalled;
         self.watches.insert(kind, Some(watch));
         is_stalled

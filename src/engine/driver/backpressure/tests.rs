@@ -1,7 +1,7 @@
 //! `torrens-sim` tests the waiting of whole clusters.
 
 use super::lag::{Lag, Report};
-use super::stalls::{Kind, Stalls, Step, Time};
+use super::stalls::{Kind, Stalls, Steps, Time};
 use crate::limits::{
     LAG_REPORT_TICKS, REACHABLE_TICKS, REPEATED_BYTES_PER_TICK, SLOW_STALL_FACTOR, STALL_ROUNDS, STALL_TICKS,
 };
@@ -13,21 +13,20 @@ const PEER: ReplicaId = ReplicaId(1);
 
 #[test]
 fn only_an_unchanged_step_that_outlasts_time_and_rounds_has_stalled() {
-    let running = Time { round: 0, is_delaying: false, has_flooder: false };
+    let running = Time { round: 0, is_delaying: false };
     let end = SLOW_STALL_FACTOR * STALL_TICKS;
     let cases = [
         ("no progress", STALL_TICKS + 1, 10 * STALL_ROUNDS, running, true),
         ("slow progress", STALL_TICKS, 10 * STALL_ROUNDS, running, false),
         ("slow rounds", u64::MAX, STALL_ROUNDS / SLOW_STALL_FACTOR, running, true),
         ("almost no rounds", u64::MAX, STALL_ROUNDS / SLOW_STALL_FACTOR - 1, running, false),
-        ("rounds that a flooder stops", u64::MAX, 0, Time { has_flooder: true, ..running }, true),
         ("rounds that this replica delays", u64::MAX, 10 * STALL_ROUNDS, Time { is_delaying: true, ..running }, false),
     ];
     for (name, ticks_per_step, rounds, time, expected) in cases {
         let mut stalls = Stalls::default();
         stalls.observe(Kind::Sharing, None, time);
         let has_stalled = (0..=end).any(|tick| {
-            let step = Step(tick / ticks_per_step, 0);
+            let step = Steps::one(tick / ticks_per_step, 0);
             stalls.observe(Kind::Sharing, Some(step), Time { round: rounds * tick / end, ..time })
         });
         assert_eq!(has_stalled, expected, "{name}");
@@ -36,12 +35,26 @@ fn only_an_unchanged_step_that_outlasts_time_and_rounds_has_stalled() {
 }
 
 #[test]
+fn completing_only_the_oldest_binding_now_and_then_does_not_hide_a_stall() {
+    for (completed_at_once, expected) in [(1, true), (10, false)] {
+        let mut stalls = Stalls::default();
+        let has_stalled = (0..10 * STALL_TICKS).any(|tick| {
+            let oldest = tick / STALL_TICKS * completed_at_once;
+            let steps = Steps { oldest: (oldest, 0), newest: (oldest + 9, 0) };
+            stalls.observe(Kind::Bindings, Some(steps), Time { round: 100 * tick, is_delaying: false })
+        });
+        assert_eq!(has_stalled, expected);
+    }
+}
+
+#[test]
 fn only_key_generation_counts_as_stalled_at_the_start() {
-    let time = Time { round: 0, is_delaying: false, has_flooder: false };
+    let time = Time { round: 0, is_delaying: false };
     let mut stalls = Stalls::default();
-    let stalled: Vec<_> = Kind::ALL.into_iter().filter(|kind| stalls.observe(*kind, Some(Step(0, 0)), time)).collect();
+    let stalled: Vec<_> =
+        Kind::ALL.into_iter().filter(|kind| stalls.observe(*kind, Some(Steps::one(0, 0)), time)).collect();
     assert_eq!(stalled, [Kind::Sharing, Kind::Confirmations]);
-    assert!(!stalls.observe(Kind::Sharing, Some(Step(1, 0)), time));
+    assert!(!stalls.observe(Kind::Sharing, Some(Steps::one(1, 0)), time));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod binding;
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 pub(super) use self::binding::{Binding, Combined, Record};
 use super::stored::Part;
@@ -36,6 +37,13 @@ impl<L: Label> Ecdsa<L> {
             }
         }
         self.reserve();
+    }
+
+    /// The numbers of the oldest and the newest binding that wait for shares.
+    pub(crate) fn open_bindings(&self) -> Option<RangeInclusive<u64>> {
+        let mut open = self.bindings.iter().filter(|(_, binding)| !binding.is_reserved()).map(|(id, _)| *id);
+        let oldest = open.next()?;
+        Some(oldest..=open.next_back().unwrap_or(oldest))
     }
 
     pub(super) fn has_bindings(&self, batch: u64) -> bool {

@@ -133,8 +133,13 @@ impl<L: Label> Tasks<L> {
         self.queues.values().map(|queue| queue.unsigned).sum()
     }
 
+    /// Background messages come last, because they yield to newer ones.
     pub fn oldest_unsigned(&self) -> Option<(TaskId, u32)> {
-        self.tasks.iter().find_map(|(id, task)| task.unsigned(*id).next()).map(|Item(id, index)| (id, index))
+        let oldest = |is_background: bool| {
+            let mut tasks = self.tasks.iter().filter(|(_, it)| (it.priority == Priority::Background) == is_background);
+            tasks.find_map(|(id, task)| task.unsigned(*id).next())
+        };
+        oldest(false).or_else(|| oldest(true)).map(|Item(id, index)| (id, index))
     }
 
     /// `None` if the message is signed or its task was cancelled.

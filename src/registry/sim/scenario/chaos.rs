@@ -13,6 +13,9 @@ const SPACING: Micros = 3600 * MS;
 /// How long faults continue while ECDSA signatures are pending. A restart erases presignatures, so signing needs a quorum
 /// of processes that stay up for several commits, which constant crashes can prevent indefinitely.
 const ECDSA_FAULT_TIME: Micros = 20_000 * MS;
+/// How long faults continue while a link of the minimum bandwidth has over 3 s of data queued. A full block needs 4 s on such a link, so
+/// it never arrives if the link keeps breaking. The load and the limit remain.
+const SATURATED_FAULT_TIME: Micros = 20_000 * MS;
 
 #[derive(Clone, Copy)]
 enum Fault {
@@ -35,6 +38,8 @@ pub struct Chaos {
     slow_until: Micros,
     /// When a replica last had no pending ECDSA signature.
     signed_at: Micros,
+    /// For how long a link of the minimum bandwidth has been saturated.
+    saturated: Micros,
     rng: Stream,
 }
 
@@ -47,7 +52,7 @@ impl Chaos {
         let all = (0..INCIDENT_KINDS).map(Incident).chain([SlowMember]).chain(crashes);
         let faults = all.filter(|_| rng.chance(1, 2)).collect();
         let (every, disk_faults) = (rng.between(2, 10), rng.between(1, 3));
-        Self { faults, every, disk_faults, next_at: 0, slow_until: 0, signed_at: 0, rng }
+        Self { faults, every, disk_faults, next_at: 0, slow_until: 0, signed_at: 0, saturated: 0, rng }
     }
 }
 
@@ -67,7 +72,12 @@ impl Cluster {
         if self.newest().is_some_and(|machine| machine.scheduler().ecdsa_status().waiting == 0) {
             chaos.signed_at = self.now;
         }
-        if self.now < chaos.signed_at + ECDSA_FAULT_TIME {
+        if self.net.bandwidth.keeps_limits() && !self.net.bandwidth.backlogged(self.now + 2000 * MS).is_empty() {
+            chaos.saturated += TICK;
+        }
+        if chaos.saturated > SATURATED_FAULT_TIME {
+            self.count("faults ended for a saturated link");
+        } else if self.now < chaos.signed_at + ECDSA_FAULT_TIME {
             self.inject_from(&mut chaos);
         } else {
             self.count("faults paused for ECDSA");

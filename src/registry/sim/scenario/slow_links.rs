@@ -26,11 +26,9 @@ pub struct SlowLinks {
     pub has_minimum: bool,
 }
 
-/// The rate of each link, in kbit/s, of a replica that has the documented minimum bandwidth. Its peers share that equally,
-/// and none can use what another leaves idle.
-pub fn minimum_link_rate(members: usize) -> u64 {
-    let members = members as u64;
-    125 * members * members / (members - 1)
+/// The documented minimum, in kbit/s.
+pub fn minimum_bandwidth(members: usize) -> u64 {
+    125 * (members * members) as u64
 }
 
 impl SlowLinks {
@@ -39,7 +37,7 @@ impl SlowLinks {
         let process = NodeId::from(ReplicaId(rng.below(plan.n as u64) as u8)).index();
         rng.chance(1, SLOW_LINKS_EVERY).then(|| {
             let has_minimum = rng.chance(1, 2);
-            let rate = if has_minimum { minimum_link_rate(plan.n) } else { 125 << rng.below(3) };
+            let rate = if has_minimum { minimum_bandwidth(plan.n) } else { 125 << rng.below(3) };
             Self { process, rate, has_minimum }
         })
     }

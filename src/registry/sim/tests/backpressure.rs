@@ -3,23 +3,28 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use super::keyring;
 use super::script::*;
 use crate::cluster::Cluster;
 use crate::delays::{MS, Micros};
 use crate::limits::{ACCEPT_WINDOW, CATCH_UP_ROUNDS, CRL_RENEWAL_S};
 use crate::operation::Act;
-use crate::plan::Plan;
-use crate::scenario::slow_links::minimum_link_rate;
+use crate::plan::{Options, Plan};
+use crate::run::run_scenario;
+use crate::scenario::Scenario;
+use crate::scenario::slow_links::minimum_bandwidth;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_driver::internal::awaited_peers;
 use torrens_harness::world::{EventLoop, Lifecycle, Stop};
 use torrens_machine::fixture::p256_fixture;
 use torrens_order::VerifiedBlock;
 use torrens_registry::governance::Change;
+use torrens_state::epochs::Phase;
 use torrens_state::message::PeerMessage;
 
 const SLOW: ReplicaId = R1;
 const FAULTY: ReplicaId = R3;
+const NEWCOMER: ReplicaId = ReplicaId(4);
 /// The time in which the load leaves the slow member behind.
 const HEAD_START: Micros = 6000 * MS;
 /// Far more rounds than a member may trail and still sign.
@@ -44,7 +49,8 @@ fn with_ca(plan: Plan) -> Result<Cluster, Stop> {
 impl Cluster {
     /// Starts a load of about twice the minimum bandwidth, which continues until [`Self::settle`].
     fn overload(&mut self, slow: ReplicaId) {
-        let rate = minimum_link_rate(self.plan.n);
+        // The peers share the bandwidth equally, and none can use what another leaves idle.
+        let rate = minimum_bandwidth(self.plan.n) / (self.plan.n as u64 - 1);
         self.net.bandwidth.limit(slow.index(), rate);
         self.owners.acts = [Act::Register].into_iter().chain((0..10).map(Act::Fill)).collect();
         self.owners.sealed = 0;
@@ -145,6 +151,24 @@ fn signing_continues_under_further_schedules() {
     }
 }
 
+/// Few seeds combine the minimum bandwidth with an adversary that both adds load and withholds shares.
+#[test]
+#[ignore = "long"]
+fn seeds_with_a_flooder_and_the_minimum_bandwidth_pass() {
+    let options = Options::default();
+    for has_epochs in [false, true] {
+        let draw = if has_epochs { Scenario::draw_with_epochs } else { Scenario::draw };
+        let is_wanted = |it: &Scenario| {
+            it.features.slow_links.is_some_and(|links| links.has_minimum)
+                && it.plan.corrupt.values().any(|strategy| strategy.name == "junk")
+        };
+        for scenario in (0..).map(|seed| draw(seed, &options).with_features(&options)).filter(is_wanted).take(4) {
+            let report = run_scenario(scenario, &options, keyring());
+            super::assert_sound(&report, &options);
+        }
+    }
+}
+
 #[test]
 fn no_replica_waits_for_a_member_that_signing_does_not_need() {
     for fault in ["dead", "slow", "lying"] {
@@ -169,6 +193,42 @@ fn no_replica_waits_for_a_member_that_signing_does_not_need() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn a_dead_newcomer_does_not_make_a_slow_member_needed() {
+    play(cluster(calm(1, 4), true), |cluster| {
+        let change = cluster.change(&[FAULTY], 1);
+        cluster.overload(FAULTY);
+        cluster.pass(Change::Epoch(change))?;
+        cluster.run_until("the resharing has begun", |it| it.phase() == Some(Phase::Resharing))?;
+        cluster.stop(NEWCOMER);
+        let until = cluster.now + 2 * HEAD_START;
+        assert_eq!(cluster.awaited_until("the load has run", |it| it.now > until)?, ReplicaSet::EMPTY);
+        assert!(cluster.lag_of(FAULTY) > LARGE_LAG && cluster.phase() == Some(Phase::Resharing));
+        cluster.lift_rate_limits();
+        cluster.resume(NEWCOMER);
+        cluster.await_epoch(1)
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn an_epoch_change_waits_for_a_newcomer_that_the_load_outruns() {
+    play(cluster(calm(1, 4), true), |cluster| {
+        cluster.patience = 3_600_000 * MS;
+        // Few, large rounds keep the simulation of several minutes short.
+        cluster.nodes.values_mut().for_each(|node| node.lag = 200 * MS);
+        let change = cluster.change(&[FAULTY], 1);
+        cluster.net.bandwidth.limit(NEWCOMER.index(), 250);
+        cluster.owners.acts = [Act::Register].into_iter().chain((0..150).map(Act::Fill)).collect();
+        cluster.owners.concurrent = 8;
+        cluster.pass(Change::Epoch(change))?;
+        assert_eq!(cluster.awaited_until("the epoch has closed", |it| it.machine().epoch() == 1)?, set(&[NEWCOMER]));
+        println!("closed after {} s", cluster.now / MS / 1000);
+        cluster.lift_rate_limits();
+        cluster.await_epoch(1)
+    });
 }
 
 #[test]
