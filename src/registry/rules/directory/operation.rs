@@ -230,7 +230,6 @@ impl Operation {
     }
 
     /// Signed by all of these keys, which are different; none if there are none.
-    #[cfg(any(test, debug_assertions))]
     #[doc(hidden)]
     pub fn sign_by_all(self, keys: &[&SecretKey]) -> Option<SignedOperation> {
         if let [key] = keys {
