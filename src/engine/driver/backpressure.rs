@@ -145,7 +145,10 @@ impl<H: Host> Replica<H> {
             return false;
         };
         let awaited: ReplicaSet = core.epochs.awaited(&core.keys).iter().map(|member| member.peer_id).collect();
-        let ready = transition.seats(|it| !awaited.contains(it.peer_id) || self.seat_of(it.peer_id).is_none());
+        let ready = transition.seats(|it| {
+            let has_answered = !awaited.contains(it.peer_id) && !core.epochs.is_rejoining(it.speaker);
+            has_answered || self.seat_of(it.peer_id).is_none()
+        });
         !transition.committee.is_quorum(ready) || self.machine.endorsement_message().is_some()
     }
 
