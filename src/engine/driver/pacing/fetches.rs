@@ -67,6 +67,7 @@ struct Deferred {
     since: u64,
     /// When another peer was first asked for the same block. Asking it again does not prolong the wait.
     rival: Option<u64>,
+    was_skipped: bool,
     /// The slow links whose turn a range has waited for, each only once, and when the last of those turns began.
     yielded: (ReplicaSet, u64),
     /// For a range, the link's patience when it was deferred. A short answer meanwhile does not show that the link is fast.
@@ -206,6 +207,7 @@ impl Pacer {
                 goal,
                 since: tick,
                 rival: None,
+                was_skipped: false,
                 yielded: (ReplicaSet::EMPTY, tick),
                 patience,
                 not_before,
@@ -338,18 +340,34 @@ impl Pacer {
                 }
                 (a, b) => a == b,
             };
-            let due: Vec<Wanted> = due.into_iter().map(|(_, wanted)| wanted).filter(joins_oldest).collect();
+            let mut due: Vec<Wanted> = due.into_iter().map(|(_, wanted)| wanted).filter(joins_oldest).collect();
+            let skipped = if is_slow { self.skip_arriving(peer, &mut due) } else { 0 };
             if is_slow && oldest == Wanted::Range {
                 queue.iter().for_each(|(_, later)| self.link(*later).fetches.yield_range(peer, tick));
             }
             let link = self.link(peer);
             link.fetches.last_turn = tick;
             for wanted in due.chunks(MAX_FETCH) {
-                let above = wanted.iter().filter_map(above).min().unwrap_or(quorum_round);
+                let above = wanted.iter().filter_map(above).min().unwrap_or(quorum_round).max(skipped);
                 released.extend(link.request_remainder(wanted.to_vec(), above, tick).map(|request| (peer, request)));
             }
         }
         released
+    }
+
+    /// Removes the first blocks of a chain if other links' answers begin with them, and returns the last removed round.
+    /// An answer may have room for only one large block. A link skips each block once, because the other peer may be faulty.
+    fn skip_arriving(&mut self, peer: ReplicaId, chain: &mut Vec<Wanted>) -> u64 {
+        let mut skipped = 0;
+        while let [first @ Wanted::Block(block), _, ..] = chain[..]
+            && self.links.values().flat_map(|link| &link.fetches.unanswered).any(|it| it.wanted.first() == Some(&first))
+            && let Some(deferred) = self.link(peer).fetches.deferred.get_mut(&first)
+            && !std::mem::replace(&mut deferred.was_skipped, true)
+        {
+            skipped = block.round;
+            chain.remove(0);
+        }
+        skipped
     }
 
     fn note_rivals(&mut self, peer: ReplicaId) {

@@ -104,6 +104,24 @@ fn a_trickling_peer_delays_a_request_by_twice_the_delay_of_its_link() {
 }
 
 #[test]
+fn a_slow_link_skips_a_block_that_another_peer_is_sending_only_once() {
+    let (pacer, chain) = (&mut Pacer::default(), [5, 6, 7].map(|round| BlockRef { round, ..BLOCK }));
+    delay(pacer, SLOW, 6, 1 << 20);
+    assert!(pacer.fetch(FAST, &chain, 0, None, Urgency::First).is_some());
+    for (expected, expected_above) in [(&chain[1..], 5), (&chain[..], 0)] {
+        assert!(pacer.fetch(SLOW, &chain, 0, None, Urgency::First).is_none());
+        let is_sent = |pacer: &mut Pacer| {
+            let Some((_, PeerMessage::Fetch { refs, above })) = pacer.release(0, |_, _| Some(0)).pop() else {
+                return false;
+            };
+            assert_eq!((&refs[..], above), (expected, expected_above));
+            pacer.answered(SLOW, false)
+        };
+        assert!(ticks_until(pacer, SLOW, is_sent).is_some());
+    }
+}
+
+#[test]
 fn only_data_makes_a_link_slow() {
     for (distance, ticks, bytes, is_slow) in [(0, 3, 1 << 20, true), (3, 3, 1 << 20, false), (0, 100, 1000, false)] {
         let pacer = &mut Pacer::default();

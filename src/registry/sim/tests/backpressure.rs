@@ -254,11 +254,13 @@ fn a_replica_that_catches_up_gets_few_blocks_that_it_would_drop() {
             counter.set(counter.get() + early.map(Vec::len).sum::<usize>() as u64);
             true
         }));
-        let before = cluster.net.bandwidth.bytes_to(SLOW.index());
-        cluster.run_for(10_000 * MS)?;
-        let total = cluster.net.bandwidth.bytes_to(SLOW.index()) - before;
-        assert!(cluster.replica_mut(SLOW).machine().progress().round + ACCEPT_WINDOW < ahead);
-        assert!(20 * pushed.get() < total, "{} of {total} bytes", pushed.get());
+        let reached = cluster.replica_mut(SLOW).order().quorum_round();
+        let ordered = cluster.net.bandwidth.bytes_to(R0.index());
+        cluster.run_for(20_000 * MS)?;
+        let ordered = cluster.net.bandwidth.bytes_to(R0.index()) - ordered;
+        let round = cluster.replica_mut(SLOW).order().quorum_round();
+        assert!(reached < round && round + ACCEPT_WINDOW < ahead, "from {reached} to {round} of {ahead}");
+        assert!(50 * pushed.get() < ordered, "{} of {ordered} bytes", pushed.get());
         cluster.lift_rate_limits();
         Ok(())
     });
