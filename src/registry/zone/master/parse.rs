@@ -512,13 +512,14 @@ impl State {
     }
 }
 
-/// Whether `text` has a valid record or a directive, or no entries at all.
+/// Whether `text` has a valid record, a class followed by a type, or a directive, or no entries at all.
 pub(super) fn resembles_master_file(text: &str) -> bool {
     let mut state = State { owner: Some(Name::root()), default_ttl: Some(0), ..State::new(Some(Name::root())) };
     state.dialect = Dialect::File;
     let is_directive = |token: &Token<'_>| {
         ["$ORIGIN", "$TTL", "$INCLUDE", "$GENERATE"].iter().any(|name| token.text.eq_ignore_ascii_case(name))
     };
+    let is_class_and_type = |pair: &[Token<'_>]| pair[0].text == "IN" && rtype_from_text(pair[1].text).is_some();
     let mut entries = Entries::new(text.trim_start_matches(BOM));
     let mut is_empty = true;
     loop {
@@ -526,7 +527,9 @@ pub(super) fn resembles_master_file(text: &str) -> bool {
             Ok(None) => return is_empty,
             Ok(Some(entry)) => {
                 if habits::check(&entry, Dialect::File).is_ok()
-                    && (entry.tokens.first().is_some_and(is_directive) || state.record(&entry, false).is_ok())
+                    && (entry.tokens.first().is_some_and(is_directive)
+                        || entry.tokens.windows(2).any(is_class_and_type)
+                        || state.record(&entry, false).is_ok())
                 {
                     return true;
                 }

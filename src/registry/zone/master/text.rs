@@ -38,3 +38,15 @@ pub fn text_from_bytes(bytes: Vec<u8>) -> Result<String, String> {
     }
     Ok(text)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_of_a_single_invalid_record_is_shown() {
+        assert_eq!(redaction(&format!("www 300 IN TXT {}", "\"text\" ".repeat(20_000))), None);
+        assert_eq!(redaction("www 300 IN A 192.0.2"), None);
+        assert!(redaction("a password IN use").is_some());
+    }
+}
