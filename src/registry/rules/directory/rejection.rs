@@ -129,8 +129,8 @@ impl Rejection {
             Self::CertificateKnown => "the cluster already has a record of this certificate",
             Self::HistoryLimit => {
                 "the title has reached the zone's `history-per-day`, which `torrens status` shows: retry later, or ask \
-                 the operators to raise it. Records can still be removed, and a report of a theft works if it keeps \
-                 nothing"
+                 the operators to raise it. Records can still be removed. A report of a theft, or the removal of an \
+                 owner, works if it keeps only delegates: omit other `--keep` options, and pass `--keep-own=no` if it applies"
             }
             Self::StepTooSoon => {
                 "changes of the title's keys have reached the zone's `history-per-day`, so each must wait up to 20 \

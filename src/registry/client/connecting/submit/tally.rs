@@ -151,7 +151,7 @@ impl Tally {
         let replicas = self.committee.len();
         let why = format!(
             "too few matching outcomes (required: {3}): {0} of {replicas} replicas queued the operation, {1} rejected it and \
-             {2} executed it; `torrens status` shows whether the cluster has a quorum",
+             {2} executed it",
             self.acknowledged.len(),
             self.refused.len(),
             self.outcomes.len(),
@@ -160,8 +160,11 @@ impl Tally {
                 Confirmation::Quorum => "a quorum, because key lookups depend on this change".into(),
             },
         );
-        let waiting = self.reason_to_wait().map(|reason| format!("; {reason}")).unwrap_or_default();
-        why + &waiting + &self.throttled.describe(&self.committee)
+        let advice = match self.reason_to_wait() {
+            Some(reason) => format!("; retry with a longer timeout: {reason}"),
+            None => "; `torrens status` shows whether the cluster has a quorum".into(),
+        };
+        why + &advice + &self.throttled.describe(&self.committee)
     }
 }
 

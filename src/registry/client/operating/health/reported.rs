@@ -62,7 +62,9 @@ pub(super) fn replica(
     };
     let stall = |name: &str, seconds: u64, limit: u64| {
         if seconds > limit {
-            subject(name).result(Level::Failed, format!("has been stalled for more than {limit} s"))
+            let remedy = format!("{remedy}. If the cluster is waiting for a lagging member, start with that member");
+            Subject { remedy: remedy.into(), ..subject(name) }
+                .result(Level::Failed, format!("has been stalled for more than {limit} s"))
         } else {
             subject(name).result(Level::Ok, "is not stalled")
         }
