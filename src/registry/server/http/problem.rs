@@ -112,7 +112,7 @@ impl From<AdmissionError> for Problem {
         let status = match &refusal {
             // Every released client retries after this status, and shows the reason if it runs out of time.
             AdmissionError::Refused(it) if it.is_too_soon() => {
-                let problem = Self::new(StatusCode::TOO_MANY_REQUESTS, it.code(), it.to_string());
+                let problem = Self::new(StatusCode::TOO_MANY_REQUESTS, "step-too-soon", it.to_string());
                 return Self { retry_after: Some(1), ..problem };
             }
             AdmissionError::Refused(Refusal::TooLarge { .. }) => StatusCode::PAYLOAD_TOO_LARGE,
