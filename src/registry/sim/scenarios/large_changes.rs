@@ -291,7 +291,8 @@ fn a_large_change_gets_one_bulk_per_interval_beside_small_ones() {
 
 #[test]
 fn a_wide_window_leaves_presignatures_for_a_small_change() {
-    let mut cluster = Cluster::new(EcdsaP256Sha256);
+    // The count varies with the coins, from 7 to 15 rounds. They depend on the genesis, so this test fixes its version.
+    let mut cluster = Cluster::with(19, EcdsaP256Sha256, Denial::Nsec);
     let mut clients = cluster.register(2);
     cluster.set(&mut clients[0], 0..300);
     cluster.world.run_until(|world| world.replica(0).machine().scheduler().pending() > 4 * ECDSA_BULK_SIGNATURES);
