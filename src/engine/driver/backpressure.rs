@@ -21,6 +21,8 @@ mod stalls;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use self::lag::Lag;
 use self::stalls::{Kind, Stalls, Steps};
 use crate::limits::{
@@ -43,6 +45,8 @@ pub(crate) struct Backpressure {
     stalls: Stalls,
     wait: Option<Wait>,
     pub lag: Lag,
+    /// Bytes of requests that this replica has forwarded in excess of its allowance while it is behind.
+    forwarding_debt: i64,
     /// A simulated Byzantine replica never waits, and withholds no block.
     pub is_disabled: bool,
 }
@@ -213,6 +217,22 @@ impl<H: Host> Replica<H> {
     /// Whether `peer` should get nothing that it can do without.
     pub(crate) fn spares_link_of(&self, peer: ReplicaId) -> bool {
         self.backpressure.lag.is_behind(peer) || self.backpressure.awaited().contains(peer)
+    }
+
+    /// Advances the pool by one tick, and returns the requests to forward. A replica that is behind cannot tell which ones are
+    /// already ordered, and its requests for blocks would queue behind them, so it forwards only a few.
+    pub(crate) fn requests_to_forward(&mut self) -> Vec<(crate::pool::Kind<H::Place>, Arc<[u8]>)> {
+        let debt = &mut self.backpressure.forwarding_debt;
+        if !self.order.is_behind() {
+            *debt = 0;
+            return self.pool.forward();
+        }
+        let members = self.members.len();
+        let rate = bytes_per_tick(members, false);
+        *debt = (*debt - rate).max(-rate);
+        let requests = self.pool.forward_up_to(usize::try_from(-*debt).unwrap_or(0));
+        *debt += requests.iter().map(|(_, bytes)| (bytes.len() * members) as i64).sum::<i64>();
+        requests
     }
 
     /// Sends this replica's new block to the peers that can use it.

@@ -52,7 +52,7 @@ impl<H: Host> Replica<H> {
         if !self.is_voting() {
             self.drop_refused_statements();
         }
-        let operations = self.pool.forward();
+        let operations = self.requests_to_forward();
         let mut effects = std::mem::take(&mut self.queued);
         effects.extend(self.unless_in_flight(self.forward(operations)));
         effects.extend(self.exchange_lag());

@@ -16,12 +16,17 @@ use crate::limits::{
 impl<P: Placement> Pool<P> {
     /// Advances the pool by one tick, and returns the requests to forward now.
     pub fn forward(&mut self) -> Vec<(Kind<P>, Arc<[u8]>)> {
+        self.forward_up_to(MAX_FORWARDED_AT_ONCE)
+    }
+
+    /// Like [`Self::forward`], with at most `limit` bytes or one larger request. A limit of 0 forwards nothing.
+    pub fn forward_up_to(&mut self, limit: usize) -> Vec<(Kind<P>, Arc<[u8]>)> {
         self.tick += 1;
         self.sealed_credit = (self.sealed_credit + SEALED_PER_TICK).min(MAX_SEALED_PER_BLOCK * self.committee.len());
         self.large_credit = (self.large_credit + LARGE_BYTES_PER_TICK).min(MAX_OPERATION);
         self.is_idle &= !self.is_held;
         let tick = self.tick;
-        self.take_forwarded(|next, _| next <= tick)
+        self.take_forwarded(limit, |next, _| limit > 0 && next <= tick)
     }
 
     /// For an observer: the requests that it has not forwarded yet.
@@ -29,14 +34,14 @@ impl<P: Placement> Pool<P> {
         if !self.has_unforwarded {
             return Vec::new();
         }
-        let forwarded = self.take_forwarded(|_, backoff| backoff == FORWARD_TICKS);
+        let forwarded = self.take_forwarded(MAX_FORWARDED_AT_ONCE, |_, backoff| backoff == FORWARD_TICKS);
         self.has_unforwarded = !forwarded.is_empty();
         forwarded
     }
 
     /// Selects the clients' requests to forward, and doubles their backoff. `is_due` gets `next` and `backoff` of
     /// [`Source::Client`].
-    fn take_forwarded(&mut self, is_due: impl Fn(u64, u64) -> bool) -> Vec<(Kind<P>, Arc<[u8]>)> {
+    fn take_forwarded(&mut self, limit: usize, is_due: impl Fn(u64, u64) -> bool) -> Vec<(Kind<P>, Arc<[u8]>)> {
         let mut forwarded = Vec::new();
         let mut size = 0;
         for (digest, waiting) in &mut self.waiting {
@@ -45,7 +50,7 @@ impl<P: Placement> Pool<P> {
                 continue;
             }
             size += waiting.bytes.len();
-            if size > MAX_FORWARDED_AT_ONCE && !forwarded.is_empty() {
+            if size > limit && !forwarded.is_empty() {
                 break;
             }
             *backoff = (2 * *backoff).min(MAX_FORWARD_TICKS);

@@ -151,6 +151,12 @@ fn signing_continues_under_further_schedules() {
     }
 }
 
+/// In this schedule, the slow member's pool holds enough requests to fill its uplink.
+#[test]
+fn forwarded_requests_do_not_keep_a_member_from_catching_up() {
+    completes(7, Work::StateRoot, "no-heads");
+}
+
 /// Few seeds combine the minimum bandwidth with an adversary that both adds load and withholds shares.
 #[test]
 #[ignore = "long"]
