@@ -21,8 +21,6 @@ mod stalls;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
-
 use self::lag::Lag;
 use self::stalls::{Kind, Stalls, Steps};
 use crate::limits::{
@@ -219,20 +217,21 @@ impl<H: Host> Replica<H> {
         self.backpressure.lag.is_behind(peer) || self.backpressure.awaited().contains(peer)
     }
 
-    /// Advances the pool by one tick, and returns the requests to forward. A replica that is behind cannot tell which ones are
+    /// Advances the pool by one tick, and forwards the due requests. A replica that is behind cannot tell which ones are
     /// already ordered, and its requests for blocks would queue behind them, so it forwards only a few.
-    pub(crate) fn requests_to_forward(&mut self) -> Vec<(crate::pool::Kind<H::Place>, Arc<[u8]>)> {
+    pub(crate) fn forward_on_tick(&mut self) -> Effects<H> {
         let debt = &mut self.backpressure.forwarding_debt;
         if !self.order.is_behind() {
             *debt = 0;
-            return self.pool.forward();
+            let requests = self.pool.forward();
+            return self.forward(requests);
         }
         let members = self.members.len();
         let rate = bytes_per_tick(members, false);
         *debt = (*debt - rate).max(-rate);
         let requests = self.pool.forward_up_to(usize::try_from(-*debt).unwrap_or(0));
         *debt += requests.iter().map(|(_, bytes)| (bytes.len() * members) as i64).sum::<i64>();
-        requests
+        self.forward(requests)
     }
 
     /// Sends this replica's new block to the peers that can use it.

@@ -52,9 +52,9 @@ impl<H: Host> Replica<H> {
         if !self.is_voting() {
             self.drop_refused_statements();
         }
-        let operations = self.requests_to_forward();
+        let forwarded = self.forward_on_tick();
         let mut effects = std::mem::take(&mut self.queued);
-        effects.extend(self.unless_in_flight(self.forward(operations)));
+        effects.extend(self.unless_in_flight(forwarded));
         effects.extend(self.exchange_lag());
         effects.extend(self.next_rsa_job());
         effects.extend(self.fence_on_tick());
