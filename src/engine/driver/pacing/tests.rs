@@ -105,7 +105,8 @@ fn a_trickling_peer_delays_a_request_by_twice_the_delay_of_its_link() {
 
 #[test]
 fn a_slow_link_skips_a_block_that_another_peer_is_sending_only_once() {
-    let (pacer, chain) = (&mut Pacer::default(), [5, 6, 7].map(|round| BlockRef { round, ..BLOCK }));
+    let pacer = &mut Pacer::default();
+    let chain = [5, 6, 7].map(|round| BlockRef { round, ..BLOCK });
     delay(pacer, SLOW, 6, 1 << 20);
     assert!(pacer.fetch(FAST, &chain, 0, None, Urgency::First).is_some());
     for (expected, expected_above) in [(&chain[1..], 5), (&chain[..], 0)] {

@@ -73,7 +73,8 @@ fn catch_up_with_junk(seed: u64, kbit_per_second: u64, seconds_down: u64, peers_
     let plan = Plan { corrupt: [(R3, strategy("junk"))].into(), ..calm(seed, 4) };
     let answers = Rc::new(RefCell::new(Vec::new()));
     let record = Rc::clone(&answers);
-    let (mut sent, mut distinct) = (0, 0);
+    let mut sent = 0;
+    let mut distinct = 0;
     play(cluster(plan, false), |cluster| {
         let round = |it: &Cluster, id| {
             it.correct().find(|(it, _)| *it == id).map_or(0, |(_, it)| it.machine().progress().round)
