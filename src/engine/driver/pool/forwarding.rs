@@ -20,7 +20,7 @@ impl<P: Placement> Pool<P> {
     }
 
     /// Like [`Self::forward`], with at most `limit` bytes or one larger request. A limit of 0 forwards nothing.
-    pub fn forward_up_to(&mut self, limit: usize) -> Vec<(Kind<P>, Arc<[u8]>)> {
+    pub(crate) fn forward_up_to(&mut self, limit: usize) -> Vec<(Kind<P>, Arc<[u8]>)> {
         self.tick += 1;
         self.sealed_credit = (self.sealed_credit + SEALED_PER_TICK).min(MAX_SEALED_PER_BLOCK * self.committee.len());
         self.large_credit = (self.large_credit + LARGE_BYTES_PER_TICK).min(MAX_OPERATION);
