@@ -42,20 +42,25 @@ impl<P: Placement> Pool<P> {
     /// Selects the clients' requests to forward, and doubles their backoff. `is_due` gets `next` and `backoff` of
     /// [`Source::Client`].
     fn take_forwarded(&mut self, limit: usize, is_due: impl Fn(u64, u64) -> bool) -> Vec<(Kind<P>, Arc<[u8]>)> {
-        let mut forwarded = Vec::new();
-        let mut size = 0;
+        let mut due = Vec::new();
         for (digest, waiting) in &mut self.waiting {
             let Source::Client { next, backoff } = &mut waiting.source else { continue };
-            if !is_due(*next, *backoff) || (self.in_dag.contains_key(digest) && !waiting.was_deferred) {
-                continue;
+            if is_due(*next, *backoff) && (!self.in_dag.contains_key(digest) || waiting.was_deferred) {
+                due.push((next, backoff, &waiting.kind, &waiting.bytes));
             }
-            size += waiting.bytes.len();
+        }
+        // In the order of digests, a small limit would never reach the last requests.
+        due.sort_by_key(|(next, ..)| **next);
+        let mut forwarded = Vec::new();
+        let mut size = 0;
+        for (next, backoff, kind, bytes) in due {
+            size += bytes.len();
             if size > limit && !forwarded.is_empty() {
                 break;
             }
             *backoff = (2 * *backoff).min(MAX_FORWARD_TICKS);
             *next = self.tick + *backoff;
-            forwarded.push((waiting.kind.clone(), Arc::clone(&waiting.bytes)));
+            forwarded.push((kind.clone(), Arc::clone(bytes)));
         }
         forwarded
     }

@@ -135,6 +135,20 @@ fn an_operation_that_is_not_in_the_dag_is_forwarded_less_and_less_often() {
 }
 
 #[test]
+fn a_small_limit_forwards_every_request_in_turn() {
+    let mut pool = pool(0);
+    let count = 2 * MAX_FORWARD_TICKS;
+    for chain in 0..count {
+        let place = Place { chain, sequence: 1, previous: Digest::ZERO, signer: OWNER, needs_quota: false };
+        let kind = Kind::Operation { valid_until: Timestamp(1000), place };
+        pool.add(turn_of(&chain), Arc::from(chain.to_be_bytes()), kind, 10).unwrap();
+    }
+    let forwarded = (0..count + FORWARD_TICKS).flat_map(|_| pool.forward_up_to(1));
+    let distinct: BTreeSet<_> = forwarded.map(|(_, bytes)| bytes).collect();
+    assert_eq!(distinct.len() as u64, count);
+}
+
+#[test]
 fn forwarded_operations_are_capped_per_peer_and_not_forwarded_again() {
     let mut pool = pool(0);
     let bytes: Arc<[u8]> = vec![0; MAX_FORWARDED_BYTES / 4].into();
