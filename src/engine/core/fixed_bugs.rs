@@ -171,6 +171,9 @@ fixed_bugs! {
     /// A stalled round lifts the rate limit on useless bytes, so a Byzantine member keeps a slow replica behind.
     StallWaivesJunk
         => a_slow_replica_catches_up_with_a_flood_of_junk,
+    /// The time that junk takes on a slow link pays for more junk, so every round is late.
+    LateRoundsRepayJunk
+        => signing_continues_while_junk_makes_rounds_late,
     /// A lagging replica fetches large blocks that it has no room for, and evicts them.
     EvictedBlocksFetched
         => a_slow_replica_catches_up_with_a_flood_of_junk,

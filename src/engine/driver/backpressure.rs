@@ -27,6 +27,7 @@ use crate::limits::{
     IN_STEP_ROUNDS, LAGGING_ROUNDS, MAX_BLOCK_DELAY_TICKS, REACHABLE_TICKS, URGENT_BYTES_PER_TICK_FACTOR,
     WAITING_BYTES_PER_TICK_FACTOR, WAITING_LINGER_TICKS,
 };
+use crate::peer_budget::Activity;
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
@@ -103,9 +104,26 @@ impl<H: Host> Replica<H> {
             let stalled = self.stalled_work();
             self.update_wait(&stalled);
         }
-        let is_waiting = self.backpressure.wait.is_some();
-        self.pool.throttle(is_waiting);
-        self.peer_budgets.set_waiting(is_waiting);
+        self.pool.throttle(self.backpressure.wait.is_some());
+    }
+
+    /// Whether useless payload may be holding up a slow link: during a wait, and while a round is late for another reason
+    /// than a throttled author.
+    ///
+    /// A slow member must pass on the blocks that only it has accepted, and the round is late until it has. If that time paid
+    /// for the next such block, every round would be late.
+    pub(crate) fn is_bandwidth_scarce(&self, activity: Activity) -> bool {
+        let committee = &self.public.committee;
+        let is_available = |seat: &ReplicaId| {
+            let peer = self.members[seat.index()];
+            peer == self.peer_id
+                || self.order.seen(*seat) > activity.round
+                || !self.peer_budgets.accepts_payload_of(peer)
+        };
+        let is_late =
+            activity.is_stalled() && !self.backpressure.is_disabled && !FixedBug::LateRoundsRepayJunk.is_planted();
+        self.backpressure.wait.is_some()
+            || is_late && !committee.is_quorum(committee.ids().filter(is_available).collect())
     }
 
     fn stalled_work(&mut self) -> Vec<Kind> {
@@ -221,7 +239,7 @@ impl<H: Host> Replica<H> {
     /// already ordered, and its requests for blocks would queue behind them, so it forwards only a few.
     pub(crate) fn forward_on_tick(&mut self) -> Effects<H> {
         let debt = &mut self.backpressure.forwarding_debt;
-        if !self.order.is_behind() {
+        if self.sync.is_none() && !self.order.is_behind() {
             *debt = 0;
             let requests = self.pool.forward();
             return self.forward(requests);

@@ -218,7 +218,7 @@ pub(crate) const MAX_BLOCK_DELAY_TICKS: u64 = 120;
 pub(crate) const WAITING_LINGER_TICKS: u64 = 60;
 /// Bytes of requests after which a waiting replica adds no further one to a block.
 pub(crate) const WAITING_REQUEST_BYTES: usize = 16 * 1024;
-/// [`IDLE_BYTES_PER_TICK`] of a waiting replica: 16 KiB/s. The full rate would fill a link of the minimum bandwidth.
-pub(crate) const WAITING_IDLE_BYTES_PER_TICK: usize = IDLE_BYTES_PER_TICK / 16;
+/// [`IDLE_BYTES_PER_TICK`] during a wait or a late round: 16 KiB/s. The full rate would fill the minimum bandwidth.
+pub(crate) const SCARCE_IDLE_BYTES_PER_TICK: usize = IDLE_BYTES_PER_TICK / 16;
 /// Ticks for which a replica is behind before it reports that, and between its reports: 2 s, or several round trips.
 pub(crate) const LAG_REPORT_TICKS: u64 = 8;

@@ -21,7 +21,7 @@ use crate::limits::{
     COST_OF_DEEP_FETCH, FORWARDED_BURST_US, FORWARDED_PER_TICK_US, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST,
     MAX_DISTRUST_TICKS, MAX_FETCH_COST, MAX_FORWARDED_CHECKS, MAX_HEADS_HEARD, MAX_IDLE_BYTES, MAX_OWED_FOR_FORWARDED,
     MAX_PAYLOAD, MAX_STARTUP_ANSWERS, MAX_USELESS_DEBT, MAX_VAIN_BYTES, MAX_VAIN_CHECKS, MIN_VAIN_BYTES,
-    TICKS_FOR_FORWARDED_IN_VAIN, WAITING_IDLE_BYTES_PER_TICK,
+    SCARCE_IDLE_BYTES_PER_TICK, TICKS_FOR_FORWARDED_IN_VAIN,
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
@@ -111,9 +111,9 @@ impl PeerBudgets {
         }
     }
 
-    /// Accepts less useless payload while the replica [waits](crate::backpressure) for a peer that must fetch it too.
-    pub fn set_waiting(&mut self, is_waiting: bool) {
-        self.idle_bytes_per_tick = if is_waiting { WAITING_IDLE_BYTES_PER_TICK } else { IDLE_BYTES_PER_TICK };
+    /// Accepts less useless payload while a [slow link](crate::backpressure) may have to carry it too.
+    pub fn set_scarce(&mut self, is_scarce: bool) {
+        self.idle_bytes_per_tick = if is_scarce { SCARCE_IDLE_BYTES_PER_TICK } else { IDLE_BYTES_PER_TICK };
     }
 
     /// Whether a block from `from` may be checked. The check counts as useless unless [`Self::was_useful`] follows.

@@ -42,6 +42,7 @@ impl<H: Host> Replica<H> {
             is_unfinished: self.order.unfinished(),
             is_due: self.is_due(self.clock),
         };
+        self.peer_budgets.set_scarce(self.is_bandwidth_scarce(activity));
         let dropped = self.peer_budgets.tick(activity);
         // Any peer may have the missing blocks, and the answers of correct ones overlap.
         if activity.is_stalled() || self.order.is_behind() || self.sync.is_some() {

@@ -2,12 +2,14 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::keyring;
 use super::script::*;
+use crate::adversary::{AdversaryState, Kind, RegistryTarget, Strategy};
 use crate::cluster::Cluster;
 use crate::delays::{MS, Micros};
-use crate::limits::{ACCEPT_WINDOW, CATCH_UP_ROUNDS, CRL_RENEWAL_S};
+use crate::limits::{ACCEPT_WINDOW, CATCH_UP_ROUNDS, CRL_RENEWAL_S, MAX_IDLE_BYTES, MAX_PAYLOAD};
 use crate::operation::Act;
 use crate::plan::{Options, Plan};
 use crate::run::run_scenario;
@@ -15,8 +17,10 @@ use crate::scenario::Scenario;
 use crate::scenario::slow_links::minimum_bandwidth;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_driver::internal::awaited_peers;
+use torrens_harness::adversary::Behavior;
 use torrens_harness::world::{EventLoop, Lifecycle, Stop};
 use torrens_machine::fixture::p256_fixture;
+use torrens_machine::payload::Payload;
 use torrens_order::VerifiedBlock;
 use torrens_registry::governance::Change;
 use torrens_state::epochs::Phase;
@@ -155,6 +159,43 @@ fn signing_continues_under_further_schedules() {
 #[test]
 fn forwarded_requests_do_not_keep_a_member_from_catching_up() {
     completes(7, Work::StateRoot, "no-heads");
+}
+
+/// Sends no shares, and fills its blocks with junk after the head start, when it is still in step.
+struct LateJunk;
+
+impl Behavior<RegistryTarget> for LateJunk {
+    fn block(&mut self, state: &mut AdversaryState, block: &Arc<VerifiedBlock>) {
+        let payload = if state.now < HEAD_START { Payload::default().to_bytes() } else { vec![0xff; MAX_PAYLOAD] };
+        state.broadcast_with(block, |_| payload);
+    }
+
+    fn send(&mut self, state: &mut AdversaryState, to: ReplicaId, message: PeerMessage) {
+        let message = state.with_what_was_sent(message);
+        state.send(to, &message);
+    }
+}
+
+static LATE_JUNK: Strategy = Strategy { name: "late-junk", about: "", kind: Kind::Layer(|_| Box::new(LateJunk)) };
+
+/// Each block of junk that crosses the slow link makes a round late. That time must not pay for the next one.
+#[test]
+fn signing_continues_while_junk_makes_rounds_late() {
+    for seed in 1..5 {
+        play(with_ca(Plan { corrupt: [(FAULTY, &LATE_JUNK)].into(), ..calm(seed, 4) }).unwrap(), |cluster| {
+            cluster.patience = crate::scenario::EPOCH_PATIENCE;
+            cluster.net.bandwidth.limit(SLOW.index(), minimum_bandwidth(4));
+            cluster.owners.concurrent = 1;
+            // Long enough for the flooder to spend its burst.
+            cluster.run_for(16 * HEAD_START)?;
+            assert!(cluster.net.bandwidth.bytes_to(SLOW.index()) > MAX_IDLE_BYTES as u64);
+            let position = cluster.machine().progress().position;
+            cluster.add_owner(vec![Act::Register, Act::Certify]);
+            cluster.run_until("the certificate is issued", |it| it.has_certificate_after(position))?;
+            cluster.lift_rate_limits();
+            Ok(())
+        });
+    }
 }
 
 /// Few seeds combine the minimum bandwidth with an adversary that both adds load and withholds shares.
