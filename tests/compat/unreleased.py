@@ -25,6 +25,8 @@ Make each private, move it to an `internal` module, or start its documentation w
 #[doc(hidden)] alone is not enough. If users need the item, run `{WRITE}` and commit the list."""
 STALE = f"These entries of {LIST.relative_to(ROOT)} are not new stable items. Run `{WRITE}`."
 EXHAUSTIVE = "These new stable enums could never gain a variant. Mark them #[non_exhaustive]."
+LIMITS = """Each crate re-exports the limits of its dependencies, so a release would freeze a new limit under all these paths.
+Make it pub(crate), or add #[doc(hidden)] and start its documentation with "Unstable:"."""
 
 
 def fields(item: Item) -> list[Item]:
@@ -69,12 +71,14 @@ def additions(api: Api) -> tuple[set[str], set[str]]:
 def check(api: Api, write: bool) -> list[str]:
     """Returns a message for each kind of problem."""
     added, exhaustive = additions(api)
+    limits = {name for name in added if "::limits::" in name}
+    added -= limits
     expected = HEADER + "".join(f"{name}\n" for name in sorted(added))
     if write:
         LIST.write_text(expected)
     text = LIST.read_text()
     entries = {line for line in text.splitlines() if line and not line.startswith("#")}
-    problems = {UNLISTED: added - entries, STALE: entries - added, EXHAUSTIVE: exhaustive}
+    problems = {UNLISTED: added - entries, STALE: entries - added, EXHAUSTIVE: exhaustive, LIMITS: limits}
     messages = ["\n    ".join([advice, *sorted(names)]) for advice, names in problems.items() if names]
     if entries == added and text != expected:
         messages.append(f"{LIST.relative_to(ROOT)} needs sorting or formatting. Run `{WRITE}`.")
