@@ -44,8 +44,8 @@ def check(cli: Cli, created: dict[str, Any]) -> None:
 
     records.expect_within(cli(f"verify frank.deeds {FROM_FIRST}"), created["deed"], "the release's deed")
     records.expect_within(prove(cli), created["deed"], "the stored deed")
-    stranger = cli("verify frank.deeds --from bob.key", exit_code=1)
-    expect(stranger["code"], "not-shown", "a deed from a key that never owned the title")
+    unrelated = cli("verify frank.deeds --from bob.key", exit_code=1)
+    expect(unrelated["code"], "not-shown", "a deed from a key that never owned the title")
 
     restored = cli(f"title set {OWNER} --file frank-export.zone", exit_code=1)
     expect(restored["code"], "changes-access", "an export from before the withdrawal")

@@ -4,7 +4,7 @@
 //! day. A step is accepted at once while its bucket is below the limit. Beyond the limit, an optional step is refused,
 //! and the lane accepts one other step every [`STEP_INTERVAL_MS`]. Those leave no debt.
 //!
-//! Only a step can fill a lane, and only a change of the keys can make another one wait. Whoever does that could also
+//! Only a step can fill a lane, and only a change of the keys can make another one wait. A party that does so could also
 //! have removed the keys that signed the waiting request.
 //!
 //! The meter belongs to the name, so neither a new key nor a new registration resets it. It is replicated from

@@ -187,7 +187,7 @@ fn the_largest_step_without_grants_is_within_its_limit() {
 
 const PER_DAY: u64 = 4096;
 
-/// Whoever holds the title acts at random, and always signs with enough keys to get as far as the meter.
+/// The current owner acts at random, and always signs with enough keys to get as far as the meter.
 struct Run {
     case: Case,
     /// The time and size of each step, and whether it keeps grants.
