@@ -5,6 +5,7 @@ Commands run in bash, in the repository's root. $TARGET is Cargo's target direct
 
 import shlex
 from dataclasses import replace
+from glob import glob
 
 from runner.row import NOT_RUN_STATUS, Row
 
@@ -15,9 +16,15 @@ JOINED_BY = ("766affaf", "680fe25b")
 
 # Inputs. The binaries embed the commit id, so their sources stand for them.
 SOURCE = ("src", "Cargo.*", ".cargo", "config", "deploy", "zones", "docs/openapi.json", "tests/fixtures")
-CODE = (*SOURCE, "tests", "benches", "*.toml")
+# Only their own rows and the linters read these folders, so a fix to one scenario repeats few rows.
+CHAOS_AND_WEAR = ("tests/lab", "tests/chaos", "tests/wear")
+DRILLS_AND_LAB = ("tests/lab", "tests/drills")
+CONTAINERS = (*DRILLS_AND_LAB, "tests/hosts", "tests/forgery")
+SCENARIOS = {*CHAOS_AND_WEAR, *CONTAINERS, "tests/platforms", "tests/proofs"}
+CODE = (*SOURCE, *sorted({*glob("tests/[a-z]*")} - SCENARIOS), "benches", "*.toml")
 DOCS = (*CODE, "docs")
-EVERYTHING = (*DOCS, "*.md", "benches/*.md", "tests/*/*.md", "LICENSE", "Makefile")
+SCRIPTS = (*CODE, "tests", "tests/runner/table.py")
+EVERYTHING = (*DOCS, "tests", "*.md", "benches/*.md", "tests/*/*.md", "LICENSE", "Makefile")
 
 # Builds. Selecting a test gives the dependencies the same features as in `cargo test`, so they are compiled once.
 CARGO_TEST = "RUSTC_WRAPPER=${RUSTC_WRAPPER-$PWD/tests/runner/rustc.sh} cargo test"
@@ -57,7 +64,7 @@ def simulate(name: str, tier: str, build: str, seed: int, options: str) -> Row:
 def lab(name: str, tier: str, build: str, command: str, seed: int | None = None) -> Row:
     """Real replicas in private namespaces. Only the drills follow the manual."""
     command = f"{PYTHON} {command} --binary {DIST_BINARY if build == DIST else DEBUG_BINARY}"
-    inputs = CODE if name.startswith(("chaos", "wear")) else DOCS
+    inputs = (*CODE, *CHAOS_AND_WEAR) if name.startswith(("chaos", "wear")) else (*DOCS, *DRILLS_AND_LAB)
     return Row(name, tier, command, inputs, "lab", (build,), seed=seed, root=True, waits=True)
 
 
@@ -73,11 +80,12 @@ def containers(name: str, command: str) -> Row:
     command = f'PYTHONPATH=tests {VENV} -m {command} --binary {DIST_BINARY} --cache "$TARGET/tmp/hosts" {releases}'
     # The earlier releases reuse the dependencies of the debug build.
     builds = (DEBUG, DIST, *(f"tests/compat/build_release.sh {it}" for it in JOINED_BY))
-    return Row(name, "release", command, DOCS, "containers", builds, root=True, waits=True)
+    return Row(name, "release", command, (*DOCS, *CONTAINERS), "containers", builds, root=True, waits=True)
 
 
 def platform(name: str, command: str, *builds: str) -> Row:
-    return Row(f"platform-{name}", "release", f"tests/platforms/{command}", CODE, "platforms", builds)
+    inputs = (*CODE, "tests/platforms")
+    return Row(f"platform-{name}", "release", f"tests/platforms/{command}", inputs, "platforms", builds)
 
 
 # The integration tests of `make test`: at least one for each subject. They may use only the tools of `smoke`.
@@ -141,16 +149,16 @@ _ROWS = (
     simulate("short-epochs", "ci", DEBUG, 0, "--epochs --seeds 2"),
     # This replaces the output of `clippy`, so it follows `stable-api`.
     lint("clippy-release", CLIPPY_RELEASE),
-    lint("scripts", ".ci/lint-scripts", (*CODE, "docs/book", "tests/runner/table.py"), "linters"),
+    lint("scripts", ".ci/lint-scripts", (*SCRIPTS, "docs/book"), "linters"),
     lint("deny", f".ci/setup cargo-deny; {DENY} check bans licenses sources"),
     replace(lint("advisories", ADVISORIES), internet=True),
     lint("book", "make book", EVERYTHING),
-    lint("drills-coverage", f"{PYTHON} drills --coverage", DOCS),
-    Row("chaos-selftest", "ci", f"{PYTHON} chaos.selftest", CODE, "lab", root=True, waits=True),
+    lint("drills-coverage", f"{PYTHON} drills --coverage", (*DOCS, *DRILLS_AND_LAB)),
+    Row("chaos-selftest", "ci", f"{PYTHON} chaos.selftest", (*CODE, *CHAOS_AND_WEAR), "lab", root=True, waits=True),
     # These seeds cover both algorithms, a power loss, a full disk, a partition, a restore and a recovery decision.
     lab("chaos-short", "ci", DEBUG, f"{CHAOS} --rounds 2", seed=741),
     lab("drills-short", "ci", DEBUG, "drills --short"),
-    Row("runner", "ci", f"PYTHONPATH=tests {VENV} -m runner.selftest", (*CODE, "tests/runner/table.py"), "python"),
+    Row("runner", "ci", f"PYTHONPATH=tests {VENV} -m runner.selftest", SCRIPTS, "python"),
     rust("agent", "issue", DOCS, *main("agent::")),
     rust("ca", "issue", DOCS, *main("ca::")),
     rust("cluster-members", "issue", DOCS, *main("cluster::ceremony", "cluster::epochs", "cluster::founding")),
