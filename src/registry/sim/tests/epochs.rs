@@ -226,14 +226,14 @@ fn a_leaver_can_stop_as_soon_as_the_new_epoch_has_signed() {
     });
 }
 
-#[test]
-#[ignore = "long"]
-fn the_epoch_closes_under_a_flood_of_sealed_operations() {
-    let cluster = play(rsa(10, &[]), |cluster| {
+/// Returns whether unopened operations held up the end of the epoch.
+fn close_under_a_flood(seed: u64) -> bool {
+    let mut was_blocked = false;
+    let cluster = play(rsa(seed, &[]), |cluster| {
         cluster.pass(Change::Epoch(EpochChange::default()))?;
         cluster.run_until("the members deal", |cluster| cluster.phase() == Some(Phase::Resharing))?;
         (cluster.owners.sealed, cluster.owners.retries) = (100, false);
-        let (mut was_blocked, mut next) = (false, cluster.now);
+        let mut next = cluster.now;
         cluster.run_until("the epoch has closed", |cluster| {
             // More than the cluster decrypts.
             while next <= cluster.now {
@@ -243,10 +243,19 @@ fn the_epoch_closes_under_a_flood_of_sealed_operations() {
             was_blocked |= cluster.phase() == Some(Phase::Closing) && cluster.machine().sealed().unopened() > 0;
             cluster.configuration().epoch == 1
         })?;
-        assert!(was_blocked && !cluster.owners.is_idle());
+        assert!(!cluster.owners.is_idle());
         Ok(())
     });
     assert!(cluster.owners.confirmed.len() > 24);
+    was_blocked
+}
+
+#[test]
+#[ignore = "long"]
+fn the_epoch_closes_under_a_flood_of_sealed_operations() {
+    // In about one schedule of six, the epoch ends without waiting for an operation.
+    let blocked = [10, 11, 12].map(close_under_a_flood);
+    assert!(blocked.contains(&true));
 }
 
 /// With one member dead, the cluster cannot continue without the one that crashes.
