@@ -114,6 +114,7 @@ impl<H: Host> Replica<H> {
         if let BlocksAnswer::Rounds { last, .. } = &mut answer {
             last.take_if(|block| !self.backpressure.lag.admits(from, block.len()));
         }
+        self.pacer.answer_window(from).set_awaited(self.backpressure.awaited().contains(from));
         let allowed = self.pacer.open_answer(from, above);
         let was_shortened = self.shorten(&mut answer, above, allowed);
         self.pacer.answer_window(from).answered(was_shortened);

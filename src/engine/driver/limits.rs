@@ -69,7 +69,7 @@ pub const MAX_VAIN_BYTES: usize = 1024 * 1024;
 pub const MIN_VAIN_BYTES: usize = 4 * 1024;
 /// Bytes of blocks collected for the answer to one fetch: half of the largest answer, so that one more block fits.
 pub const FETCH_ANSWER: usize = MAX_BLOCKS_ANSWER / 2;
-/// Rounds of blocks in the first answer to a peer, and after a lost one: about 5 KiB with four members and no payloads.
+/// Rounds of blocks in the first answer of a wait, and after a lost one: about 5 KiB with four members and no payloads.
 pub(crate) const FIRST_ANSWER_ROUNDS: usize = 4;
 /// Ticks that an answer should take: more than a round trip, but not so long that its recipient asks a second peer.
 pub(crate) const ANSWER_TICKS: std::ops::Range<u64> = 4..RANGE_HEDGE_TICKS + 2;

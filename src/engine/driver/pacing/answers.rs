@@ -1,8 +1,9 @@
 //! Sizes the answers to a peer's requests for blocks.
 //!
-//! A link that breaks loses the whole answer in flight, and a long answer holds up all other messages. Answers therefore
-//! start small, as in TCP's slow start. They double while the peer takes them in quickly, and halve if it is slow or its link
-//! breaks without progress. Every release asks again for what an answer leaves out.
+//! Full answers normally waste the least bandwidth. But a link that breaks loses the whole answer in flight, and a long answer
+//! holds up the signature shares of a peer that the cluster waits for. In both cases, answers start small, as in TCP's slow
+//! start. They double while the peer takes them in quickly, and halve if it is slow or its link breaks without progress.
+//! Every release asks again for what an answer leaves out.
 
 use crate::limits::{ANSWER_TICKS, FIRST_ANSWER_ROUNDS, MIN_ANSWER_ROUNDS};
 
@@ -11,6 +12,7 @@ pub(crate) struct AnswerWindow {
     rounds: usize,
     last: Option<Answer>,
     is_new_link: bool,
+    is_awaited: bool,
 }
 
 /// The first answer since the peer last made progress.
@@ -24,7 +26,7 @@ struct Answer {
 
 impl Default for AnswerWindow {
     fn default() -> Self {
-        Self { rounds: FIRST_ANSWER_ROUNDS, last: None, is_new_link: false }
+        Self { rounds: usize::MAX, last: None, is_new_link: false, is_awaited: false }
     }
 }
 
@@ -46,6 +48,14 @@ impl AnswerWindow {
         self.rounds
     }
 
+    /// Starts again with small answers when this replica begins to wait for the peer.
+    pub fn set_awaited(&mut self, is_awaited: bool) {
+        if is_awaited && !self.is_awaited {
+            self.rounds = self.rounds.min(FIRST_ANSWER_ROUNDS);
+        }
+        self.is_awaited = is_awaited;
+    }
+
     pub fn answered(&mut self, was_shortened: bool) {
         self.last.iter_mut().for_each(|last| last.was_shortened |= was_shortened);
     }
@@ -61,11 +71,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_take_seconds_on_any_link() {
+    fn answers_to_an_awaited_peer_take_seconds_on_any_link() {
         for rounds_per_tick in [1, 10, 1000] {
             let mut window = AnswerWindow::default();
             let mut reached = 0;
             for answer in 0..30 {
+                window.set_awaited(true);
                 let rounds = window.open(reached, reached / rounds_per_tick) as u64;
                 window.answered(true);
                 reached += rounds;
