@@ -48,12 +48,11 @@ impl AnswerWindow {
         self.rounds
     }
 
-    /// Starts again with small answers when this replica begins to wait for the peer.
+    /// Answers start small when this replica begins to wait for the peer, and are full again after the wait.
     pub fn set_awaited(&mut self, is_awaited: bool) {
-        if is_awaited && !self.is_awaited {
-            self.rounds = self.rounds.min(FIRST_ANSWER_ROUNDS);
+        if std::mem::replace(&mut self.is_awaited, is_awaited) != is_awaited {
+            self.rounds = if is_awaited { self.rounds.min(FIRST_ANSWER_ROUNDS) } else { usize::MAX };
         }
-        self.is_awaited = is_awaited;
     }
 
     pub fn answered(&mut self, was_shortened: bool) {
@@ -82,6 +81,8 @@ mod tests {
                 reached += rounds;
                 assert!(answer < 20 || ANSWER_TICKS.contains(&(rounds / rounds_per_tick)), "{rounds} rounds");
             }
+            window.set_awaited(false);
+            assert!(window.open(reached, reached / rounds_per_tick) >= usize::MAX / 2);
         }
     }
 
