@@ -235,15 +235,19 @@ impl<H: Host> Replica<H> {
         self.backpressure.lag.is_behind(peer) || self.backpressure.awaited().contains(peer)
     }
 
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.sync.is_some() || self.order.is_behind()
+    }
+
     /// Advances the pool by one tick, and forwards the due requests. A replica that is behind cannot tell which ones are
     /// already ordered, and its requests for blocks would queue behind them, so it forwards only a few.
     pub(crate) fn forward_on_tick(&mut self) -> Effects<H> {
-        let debt = &mut self.backpressure.forwarding_debt;
-        if self.sync.is_none() && !self.order.is_behind() {
-            *debt = 0;
+        if !self.is_catching_up() {
+            self.backpressure.forwarding_debt = 0;
             let requests = self.pool.forward();
             return self.forward(requests);
         }
+        let debt = &mut self.backpressure.forwarding_debt;
         let members = self.members.len();
         let rate = bytes_per_tick(members, false);
         *debt = (*debt - rate).max(-rate);

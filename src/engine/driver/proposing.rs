@@ -45,7 +45,7 @@ impl<H: Host> Replica<H> {
         if self.is_over() {
             return Vec::new();
         }
-        if !self.is_voting() {
+        if !self.is_voting() && !self.is_catching_up() {
             let operations = self.pool.forward_new();
             effects.extend(self.forward(operations));
         }
