@@ -24,8 +24,8 @@ mod tests;
 use self::lag::Lag;
 use self::stalls::{Kind, Stalls, Steps};
 use crate::limits::{
-    IN_STEP_ROUNDS, LAGGING_ROUNDS, MAX_BLOCK_DELAY_TICKS, REACHABLE_TICKS, URGENT_BYTES_PER_TICK_FACTOR,
-    WAITING_BYTES_PER_TICK_FACTOR, WAITING_LINGER_TICKS,
+    IN_STEP_ROUNDS, LAGGING_ROUNDS, MAX_BLOCK_DELAY_TICKS, REACHABLE_TICKS, WAITING_BYTES_PER_TICK_FACTOR,
+    WAITING_LINGER_TICKS,
 };
 use crate::peer_budget::Activity;
 use crate::{Effect, Effects, Host, Replica};
@@ -65,11 +65,10 @@ struct Wait {
     delay: u64,
 }
 
-/// The bytes of blocks per tick while a needed peer lags: a sixteenth of the documented minimum bandwidth. Urgent work gets
-/// less, so that even a slower peer catches up.
-fn bytes_per_tick(members: usize, is_urgent: bool) -> i64 {
-    let factor = if is_urgent { URGENT_BYTES_PER_TICK_FACTOR } else { WAITING_BYTES_PER_TICK_FACTOR };
-    (factor * members * members) as i64
+/// The bytes of blocks per tick while a needed peer lags: a sixteenth of the documented minimum bandwidth. A lower rate would
+/// help slower peers, but a faulty member that lags could then prolong any stall that crashes cause by minutes.
+fn bytes_per_tick(members: usize) -> i64 {
+    (WAITING_BYTES_PER_TICK_FACTOR * members * members) as i64
 }
 
 impl Backpressure {
@@ -185,10 +184,7 @@ impl<H: Host> Replica<H> {
         }
         let Some(mut wait) = self.backpressure.wait.take() else { return };
         let lagging = self.needed_laggards(wait.needs_members, IN_STEP_ROUNDS);
-        let is_catching_up =
-            self.other_members().any(|peer| lagging.contains(peer) && self.backpressure.lag.is_behind(peer));
-        let is_urgent = is_catching_up && stalled.iter().any(|kind| kind.is_key_generation());
-        let rate = bytes_per_tick(self.members.len(), is_urgent);
+        let rate = bytes_per_tick(self.members.len());
         // One tick's bytes may pass in advance, so that small rounds do not wait for a tick each.
         wait.debt = if lagging.is_empty() { -rate } else { (wait.debt - rate).max(-rate) };
         wait.delay += 1;
@@ -249,7 +245,7 @@ impl<H: Host> Replica<H> {
         }
         let debt = &mut self.backpressure.forwarding_debt;
         let members = self.members.len();
-        let rate = bytes_per_tick(members, false);
+        let rate = bytes_per_tick(members);
         *debt = (*debt - rate).max(-rate);
         let requests = self.pool.forward_up_to(usize::try_from(-*debt).unwrap_or(0));
         *debt += requests.iter().map(|(_, bytes)| (bytes.len() * members) as i64).sum::<i64>();

@@ -210,8 +210,6 @@ pub(crate) const IN_STEP_ROUNDS: u64 = 3;
 pub(crate) const REACHABLE_TICKS: u64 = 40;
 /// Bytes of blocks per tick while a needed peer lags, divided by the square of the number of members: 16 KiB/s with four.
 pub(crate) const WAITING_BYTES_PER_TICK_FACTOR: usize = 256;
-/// The same while a member is catching up and key generation has stalled: 1 KiB/s with four.
-pub(crate) const URGENT_BYTES_PER_TICK_FACTOR: usize = 16;
 /// The longest delay of a block, in ticks: 30 s, in which the minimum bandwidth carries the largest blocks of all members.
 pub(crate) const MAX_BLOCK_DELAY_TICKS: u64 = 120;
 /// Ticks for which a wait outlasts the stall: 15 s.

@@ -41,7 +41,7 @@ impl Kind {
     ];
 
     /// Such work is rare, and each restart of a member sets it back. A replica therefore waits for it more readily.
-    pub fn is_key_generation(self) -> bool {
+    fn is_key_generation(self) -> bool {
         matches!(self, Self::Sharing | Self::Confirmations)
     }
 

@@ -216,6 +216,14 @@ fn seeds_with_a_flooder_and_the_minimum_bandwidth_pass() {
     }
 }
 
+/// In this schedule, crashes stall a resharing while the faulty member is far behind.
+#[test]
+fn a_lagging_faulty_member_does_not_prolong_a_stall_that_crashes_cause() {
+    let options = Options::default();
+    let scenario = Scenario::draw_with_epochs(270_105_929, &options).with_features(&options);
+    super::assert_sound(&run_scenario(scenario, &options, keyring()), &options);
+}
+
 #[test]
 fn no_replica_waits_for_a_member_that_signing_does_not_need() {
     for fault in ["dead", "slow", "lying"] {
