@@ -25,15 +25,15 @@ unpack_rocksdb() {
   touch "$sysroot/ready"
 }
 
-# conda-forge has no standard library of this Rust version for aarch64, so cargo compiles it.
+# conda-forge has no later Rust, and no standard library for aarch64, so cargo compiles it.
 cross() {
-  use_toolchain aarch64 rust=1.95.0 rust-src=1.95.0
+  use_toolchain aarch64 rust=1.96.0 rust-src=1.96.0
   unpack_rocksdb
   RUSTC_BOOTSTRAP=1 ROCKSDB_LIB_DIR=$sysroot/link BINDGEN_EXTRA_CLANG_ARGS=-I/usr/aarch64-linux-gnu/include \
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS=-Clink-arg=-Wl,-rpath-link,/usr/aarch64-linux-gnu/lib:$libraries \
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64 \
-    cargo "$1" --locked -Zbuild-std -Zfeature-unification --config 'resolver.feature-unification="workspace"' \
+    cargo "$1" --locked --ignore-rust-version -Zbuild-std -Zfeature-unification --config 'resolver.feature-unification="workspace"' \
     --target "$target" --target-dir "$work/aarch64" "${@:2}"
 }
 

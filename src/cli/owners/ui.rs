@@ -63,7 +63,8 @@ impl Args {
 
         let (url, code) = (format!("{}/", guard.origin()), guard.access_code());
         let text = format!("Open {url} and enter this access code:\n\n  {code}\n\nPress Ctrl-C to stop.\n");
-        output::print(Ok(Report::accepted(text, json!({ "url": url, "access_code": code }))), as_json);
+        // The page is served even if its address cannot be printed.
+        let _ = output::print(Ok(Report::accepted(text, json!({ "url": url, "access_code": code }))), as_json);
         tokio::select! {
             () = server::serve(listener, guard, commands) => {}
             () = signals::stop(false) => {}

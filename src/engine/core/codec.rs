@@ -3,6 +3,8 @@
 //! The format is postcard. Input is accepted only if re-encoding the decoded value reproduces the same bytes, so a
 //! digest of the bytes identifies the value: `accept(b)` implies `encode(decode(b)) = b`.
 
+use std::convert::Infallible;
+
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,7 +21,7 @@ pub enum CodecError {
 
 /// Encodes `value`.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("values of our own types always encode")
+    postcard::to_vec(value).expect("values of our own types always encode")
 }
 
 /// Decodes `bytes`. Fails if they are longer than `limit` or are not the canonical encoding of a value.
@@ -50,17 +52,19 @@ struct Expected<'a>(&'a [u8]);
 
 impl<'a> Flavor for Expected<'a> {
     type Output = &'a [u8];
+    type PushError = CodecError;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), CodecError> {
         self.try_extend(&[byte])
     }
 
-    fn try_extend(&mut self, encoded: &[u8]) -> postcard::Result<()> {
-        self.0 = self.0.strip_prefix(encoded).ok_or(postcard::Error::SerializeBufferFull)?;
+    fn try_extend(&mut self, encoded: &[u8]) -> Result<(), CodecError> {
+        self.0 = self.0.strip_prefix(encoded).ok_or(CodecError::NotCanonical)?;
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         Ok(self.0)
     }
 }

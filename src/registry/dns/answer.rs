@@ -337,8 +337,7 @@ impl<'v> Walk<'v, '_> {
         }
         // The type before the alias: KEY and NSEC stand beside a CNAME (RFC 2181 §10.1, RFC 4034 §4).
         if let Some(found) = node.get(self.rtype).filter(|_| self.zone.serves(self.rtype)) {
-            self.apex_servers =
-                Some(found).filter(|_| self.rtype == Rtype::NS && node.owner() == self.zone.apex().as_ref());
+            self.apex_servers = (self.rtype == Rtype::NS && node.owner() == self.zone.apex().as_ref()).then_some(found);
             return self.found(found);
         }
         let Some(alias) = node.get(Rtype::CNAME) else { return self.no_data(node) };

@@ -59,7 +59,7 @@ mod tests {
             "no records: ask for deletion to have none"
         );
         // `Rrset::new` sorts, but decoding an operation does not.
-        let mut bytes = postcard::to_allocvec(&Rrset::new(Rtype::A, 60, vec![vec![1; 4], vec![2; 4]])).unwrap();
+        let mut bytes = postcard::to_vec(&Rrset::new(Rtype::A, 60, vec![vec![1; 4], vec![2; 4]])).unwrap();
         let last = bytes.len() - 4;
         bytes[last] = 0;
         assert_eq!(

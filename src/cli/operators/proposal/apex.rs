@@ -47,8 +47,13 @@ pub struct Args {
 
 impl Args {
     pub async fn change(self, client: &Client) -> Result<Change, Failure> {
-        let mut edits =
-            self.delete.chunks_exact(2).map(|pair| self.deletion(&pair[0], &pair[1])).collect::<Result<Vec<_>, _>>()?;
+        let mut edits = self
+            .delete
+            .as_chunks()
+            .0
+            .iter()
+            .map(|[name, rtype]| self.deletion(name, rtype))
+            .collect::<Result<Vec<_>, _>>()?;
         edits.extend(self.parse(&self.remove, Edit::Remove)?);
         edits.extend(self.parse(&self.records, Edit::Replace)?);
         edits.extend(self.parse(&self.add, Edit::Add)?);

@@ -100,7 +100,11 @@ impl Args {
             None => Input::default().even_if_unchanged().set_lines(&self.records, &owner.name)?,
         };
         let edit = edit.restoring_if(self.apply_access);
-        self.delete.chunks_exact(2).try_fold(edit, |edit, pair| edit.delete_text(&pair[0], &pair[1], &owner.name))
+        self.delete
+            .as_chunks()
+            .0
+            .iter()
+            .try_fold(edit, |edit, [name, rtype]| edit.delete_text(name, rtype, &owner.name))
     }
 }
 

@@ -170,7 +170,7 @@ async fn a_row_that_keeps_changing_gets_a_receipt() {
     cluster.put(0, b"hot", b"0").await;
     let mut connection = cluster.connect(0).await;
     let writes = async {
-        for value in 1.. {
+        for value in 1..u64::MAX {
             cluster.put(0, b"hot", &u64::to_be_bytes(value)).await;
         }
     };

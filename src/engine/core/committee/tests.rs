@@ -131,9 +131,9 @@ fn too_much_is_refused() {
 fn committees_come_back_from_their_bytes_and_impossible_ones_do_not() {
     let committees = examples().into_iter().chain([Committee::new(7).unwrap()]);
     for committee in committees.chain([Committee::weighted(&[2, 2, 1, 1, 1], 2).unwrap()]) {
-        assert_eq!(postcard::from_bytes(&postcard::to_allocvec(&committee).unwrap()), Ok(committee));
+        assert_eq!(postcard::from_bytes(&postcard::to_vec(&committee).unwrap()), Ok(committee));
     }
-    assert_eq!(postcard::to_allocvec(&Committee::new(7).unwrap()).unwrap(), [0, 7, 2]);
+    assert_eq!(postcard::to_vec(&Committee::new(7).unwrap()).unwrap(), [0, 7, 2]);
     assert!(postcard::from_bytes::<Committee>(&[0, 7, 3]).is_err());
     assert!(postcard::from_bytes::<Committee>(&[0, 200, 3]).is_err());
     assert!(postcard::from_bytes::<Committee>(&[2, 4, 1, 1, 0, 2]).is_err());
@@ -228,7 +228,7 @@ fn a_formula_that_is_too_large_is_not_built() {
 #[test]
 fn complexity_is_judged_without_validation() {
     let is_too_complex = |encoded: Encoded| {
-        postcard::from_bytes::<UncheckedCommittee>(&postcard::to_allocvec(&encoded).unwrap()).unwrap().is_too_complex()
+        postcard::from_bytes::<UncheckedCommittee>(&postcard::to_vec(&encoded).unwrap()).unwrap().is_too_complex()
     };
     for committee in examples().into_iter().chain([Committee::new(64).unwrap()]) {
         assert!(!is_too_complex(committee.into()));

@@ -157,7 +157,7 @@ impl<P: Placement> Pool<P> {
                 self.is_held = true;
                 last_left = Some(*turn);
                 first_left = first_left.or(last_left.filter(|_| served != last_left));
-                self.large_due = self.large_due.or(Some(*digest).filter(|_| waits && served != last_left));
+                self.large_due = self.large_due.or((waits && served != last_left).then_some(*digest));
                 continue;
             }
             let claims = place.and_then(|place| self.claims.get_mut(place.quota()));
@@ -172,7 +172,7 @@ impl<P: Placement> Pool<P> {
             }
             self.is_idle = false;
             // If this block has no room for it, another lane must not claim the credit before the next one.
-            self.large_due = self.large_due.or(Some(*digest).filter(|_| is_large && last_taken != Some(*turn)));
+            self.large_due = self.large_due.or((is_large && last_taken != Some(*turn)).then_some(*digest));
             if budget == 0 || self.is_throttled && size >= WAITING_REQUEST_BYTES {
                 if last_taken == Some(*turn) {
                     continue;
@@ -193,7 +193,7 @@ impl<P: Placement> Pool<P> {
             }
             let Some(list) = taken.list(&waiting.kind, most) else {
                 // The block may still have room for the other kind. A lane that filled it must not start the next one.
-                resume = resume.or(Some(*turn).filter(|_| place.is_some() && last_taken != Some(*turn)));
+                resume = resume.or((place.is_some() && last_taken != Some(*turn)).then_some(*turn));
                 continue;
             };
             if matches!(waiting.kind, Kind::Envelope { .. }) {

@@ -220,7 +220,7 @@ impl<'a> Race<'a> {
                 }
                 Effect::Commit(commit) if !self.competes(id) && self.result.is_empty() => {
                     let names = commit.blocks.iter().filter_map(|block| block.payload().last().copied());
-                    self.result.extend(names.filter(|name| [b'V', b'X'].contains(name)));
+                    self.result.extend(names.filter(|name| b"VX".contains(name)));
                 }
                 _ => {}
             }

@@ -1,7 +1,7 @@
 //! The `SHA256SUMS` file of a backup, in the format of sha256sum(1).
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Component, Path};
 
 use data_encoding::HEXLOWER;
@@ -71,6 +71,11 @@ pub(super) fn matches(backup: &Path, name: &str, file: &Path) -> io::Result<bool
 
 fn checksum(path: &Path) -> io::Result<String> {
     let mut hash = Sha256::new();
-    io::copy(&mut File::open(path)?, &mut hash)?;
+    let mut file = BufReader::new(File::open(path)?);
+    while let chunk @ [_, ..] = file.fill_buf()? {
+        hash.update(chunk);
+        let length = chunk.len();
+        file.consume(length);
+    }
     Ok(HEXLOWER.encode(&hash.finalize()))
 }

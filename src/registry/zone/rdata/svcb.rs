@@ -184,7 +184,7 @@ fn value_from_text(key: u16, value: &[u8]) -> Result<Vec<u8>> {
 fn value_to_text(key: u16, value: &[u8]) -> String {
     let join = |parts: Vec<String>| parts.join(",");
     match key {
-        MANDATORY => join(value.chunks_exact(2).map(|key| key_to_text(u16::from_be_bytes([key[0], key[1]]))).collect()),
+        MANDATORY => join(value.as_chunks().0.iter().map(|key| key_to_text(u16::from_be_bytes(*key))).collect()),
         ALPN => {
             let ids = protocols(value).unwrap_or_default();
             let list = ids.iter().map(|id| escape_list_item(id)).collect::<Vec<_>>().join(&b","[..]);

@@ -132,13 +132,13 @@ impl<'z> NodeRef<'z> {
     pub fn get(self, rtype: Rtype) -> Option<RrsetRef<'z>> {
         // A name has a handful of types: looking at each is faster than a search.
         let table = self.table();
-        let mut entries = table.chunks_exact(TABLE_ENTRY);
+        let mut entries = table.as_chunks::<TABLE_ENTRY>().0.iter();
         let position = entries.position(|entry| entry[..2] == rtype.0.to_be_bytes())?;
         Some(self.entry(table, position))
     }
 
     pub fn has(self, rtype: Rtype) -> bool {
-        self.table().chunks_exact(TABLE_ENTRY).any(|entry| entry[..2] == rtype.0.to_be_bytes())
+        self.table().as_chunks::<TABLE_ENTRY>().0.iter().any(|entry| entry[..2] == rtype.0.to_be_bytes())
     }
 
     /// RRsets in order of type.

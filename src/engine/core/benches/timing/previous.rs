@@ -37,7 +37,7 @@ impl Sealed {
     /// Decodes a ciphertext, and hashes it to the curve.
     pub fn new(bytes: &[u8]) -> Self {
         let (u, w, v) = (&bytes[..48], &bytes[48..144], &bytes[144..]);
-        let length = postcard::to_allocvec(&v.len()).unwrap();
+        let length = postcard::to_vec(&v.len()).unwrap();
         let inner: Ciphertext = postcard::from_bytes(&[u, &length[..], v, w].concat()).unwrap();
         let (mut sha3, mut digest) = (Sha3::v256(), [0u8; 32]);
         sha3.update(v);
@@ -63,7 +63,7 @@ impl Sealed {
     }
 
     pub fn share(&self, secret: &SecretKeyShare) -> Vec<u8> {
-        let share = postcard::to_allocvec(&secret.decrypt_share_no_verify(&self.inner)).unwrap();
+        let share = postcard::to_vec(&secret.decrypt_share_no_verify(&self.inner)).unwrap();
         encode(decode_on_curve::<G1Affine>(&share))
     }
 

@@ -67,7 +67,7 @@ fn old_point<P: OldAffine>(bytes: &[u8]) -> P::Compressed {
 /// Decodes U ‖ W ‖ V.
 pub fn ciphertext(bytes: &[u8]) -> Option<old::Ciphertext> {
     let (u, w, v) = (&bytes[..48], &bytes[48..144], &bytes[144..]);
-    postcard::from_bytes(&[u, &postcard::to_allocvec(&v.len()).unwrap(), v, w].concat()).ok()
+    postcard::from_bytes(&[u, &postcard::to_vec(&v.len()).unwrap(), v, w].concat()).ok()
 }
 
 /// Multiplies an encoded point of G2.
@@ -267,6 +267,6 @@ proptest! {
         let share = secrets[0].share(&Ciphertext::from_bytes(&sealed).unwrap().check().unwrap());
         let mut scalar = old_scalar(secrets[0].to_bytes()[1..].try_into().unwrap()).unwrap();
         let expected = old::SecretKeyShare::from_mut(&mut scalar).decrypt_share(&expected).unwrap();
-        prop_assert_eq!(&codec::encode(&share)[1..], postcard::to_allocvec(&expected).unwrap());
+        prop_assert_eq!(&codec::encode(&share)[1..], postcard::to_vec(&expected).unwrap());
     }
 }

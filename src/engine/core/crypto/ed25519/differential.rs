@@ -135,7 +135,8 @@ fn the_table_verifier_matches_verify_strict() {
         coverage.require("key off the curve", dalek.is_none());
         let (mut signed, mut expected) = (Vec::new(), Vec::new());
         for ((nonce, r), message, is_unreduced) in &attempts {
-            let challenge = Scalar::from_hash(Sha512::new().chain_update(r).chain_update(key).chain_update(message));
+            let digest = Sha512::new().chain_update(r).chain_update(key).chain_update(message).finalize();
+            let challenge = Scalar::from_bytes_mod_order_wide(&digest.into());
             let reduced = (nonce + challenge * secret).to_bytes();
             let unreduced = little_endian(U256::from_le_slice(&reduced).wrapping_add(&ED25519_ORDER));
             let s = if *is_unreduced { unreduced } else { reduced };

@@ -5,7 +5,7 @@ use super::{BOM, Problem, title};
 use crate::internal::public_key;
 use crate::limits::{MAX_SHEET_HEADER_ROW, MAX_SHEET_ROWS};
 
-const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
+const SEPARATORS: [u8; 3] = *b",;\t";
 
 /// The name of a column, followed by synonyms, which apply if no column has that name.
 pub(super) type Heading = &'static [&'static str];

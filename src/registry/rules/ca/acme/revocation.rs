@@ -85,7 +85,7 @@ impl Revocation {
         let reason = reason.ok_or(NotRevoked::Reason)?;
         let key = match &signer {
             Signer::Account(account) => request.key_of(account),
-            Signer::Key(key) => Some(key).filter(|_| request.key.is_none()),
+            Signer::Key(key) => request.key.is_none().then_some(key),
         };
         let key = key.ok_or(NotRevoked::Signer)?;
         if algorithm.as_deref() != Some(key.algorithm()) || !request.is_signed_by(key) {

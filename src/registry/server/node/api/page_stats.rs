@@ -176,7 +176,7 @@ impl Watcher {
         let Answer { height, agreed_time, body: status } = api.status();
         let zones = status.cluster.zones.into_iter().map(|zone| ZoneSeen {
             signed_until: snapshot.signed_until.get(&zone.zone).copied(),
-            serial: Some(zone.serial).filter(|_| zone.names > 0),
+            serial: (zone.names > 0).then_some(zone.serial),
             names: zone.names,
             zone: zone.zone,
         });

@@ -162,7 +162,7 @@ impl Trend {
         let (newest, middle, oldest) = (peak(0)?, peak(1)?, peak(2)?);
         // The operator may have freed space during the newest period.
         let is_lowest = *self.0.front()? <= *self.0.get(period)?;
-        Some(oldest.saturating_sub(middle).min(middle.saturating_sub(newest))).filter(|_| is_lowest)
+        is_lowest.then_some(oldest.saturating_sub(middle).min(middle.saturating_sub(newest)))
     }
 }
 
