@@ -103,7 +103,9 @@ pub const BLOCKS_KEPT_ROUNDS: u64 = 10 * ORDER_DEPTH;
 pub const PRUNE_STEP_ROUNDS: u64 = 1024;
 /// Ticks that a peer has to deliver one chunk of the state before another peer is asked: 5 s.
 pub const SYNC_PATIENCE: u64 = 20;
-/// Doublings of that time for the manifest, which one peer must supply whole.
+/// Ticks without an answer after which a probe finds out whether one is in flight.
+pub(crate) const SYNC_SILENCE_TICKS: u64 = 2;
+/// Doublings of [`SYNC_PATIENCE`] for the manifest, which one peer must supply whole.
 pub(crate) const MAX_SYNC_DOUBLINGS: usize = 2;
 /// How often that time is granted again when all peers are late, before a sync moves to a newer checkpoint.
 pub(crate) const MAX_SYNC_EXTENSIONS: u32 = 3;

@@ -23,7 +23,8 @@ use self::answers::AnswerWindow;
 use self::backlog::Backlog;
 use self::fetches::Fetches;
 pub(crate) use self::fetches::Urgency;
-use self::probe::{Mark, Probes};
+pub(crate) use self::probe::Mark;
+use self::probe::Probes;
 use crate::limits::{MAX_BLOCK_REPEAT_TICKS, MAX_TRACKED_RETRIES, REPEATED_BYTES_PER_TICK};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, hash};
@@ -154,6 +155,15 @@ impl Pacer {
 
     pub fn probe(&mut self, peer: ReplicaId) {
         self.link(peer).probes.request();
+    }
+
+    /// Whether all that `peer` had sent at the first call with this `mark` has arrived.
+    pub fn has_drained(&mut self, peer: ReplicaId, mark: &mut Option<Mark>) -> bool {
+        let probes = &mut self.link(peer).probes;
+        let mark = *mark.get_or_insert(probes.position());
+        // A probe can be lost, so each call asks for another.
+        probes.request();
+        probes.has_passed(mark)
     }
 
     /// The probes to send, after all other messages.

@@ -21,6 +21,7 @@
 //!
 //! Each peer's chunks are sized to take a second or two. A peer that is late is excluded only until its answer arrives, and
 //! that answer still counts. Nothing waits for it, so a peer that trickles data holds up one chunk for [`SYNC_PATIENCE`].
+//! A peer that echoes a probe without answering is late at once.
 //! A broken link loses only the chunk in flight, and the next link starts with the smallest size.
 //!
 //! Staged data survives a crash, and is reused for the next checkpoint if no peer retains the current one: buckets that

@@ -175,6 +175,7 @@ impl<H: Host> Replica<H> {
         if let Some(newer) = newer.filter(|_| sync.should_move_on(peers)) {
             return self.begin_sync(newer);
         }
+        sync.skip_silent(peers, |peer, mark| self.pacer.has_drained(peer, mark));
         if sync.is_alone(peers) {
             let may_be_lost = std::mem::take(&mut self.deciding.is_asked) || self.heads.floor() != Floor::default();
             let is_repair = self.heads.checkpoint() == Some(sync.signed());

@@ -96,6 +96,16 @@ fn withheld_stale_and_false_state_is_tolerated() {
     }
 }
 
+/// One Byzantine member lies about the state or withholds it, while another causes over 100 commits a second.
+#[test]
+#[ignore = "long"]
+fn a_state_sync_completes_during_a_flood_of_commits() {
+    let options = Options::default();
+    let report = run(270_105_500_367, &options, keyring());
+    assert_sound(&report, &options);
+    assert!(report.counts.contains_key("state sync"));
+}
+
 /// The faulty set is one of the structure's, and may have more than a third of the replicas.
 #[test]
 fn a_general_structure_tolerates_a_whole_fail_prone_set() {

@@ -5,8 +5,9 @@ use std::ops::Range;
 use super::{Step, Sync};
 use crate::limits::{
     MAX_FETCH, MAX_SYNC_DOUBLINGS, MAX_SYNC_EXTENSIONS, MIN_SYNC_CHUNK, SYNC_CHUNK, SYNC_CHUNK_TICKS, SYNC_PATIENCE,
-    SYNC_READMISSION_TICKS, SYNC_ROWS_INDEXED_PER_TICK,
+    SYNC_READMISSION_TICKS, SYNC_ROWS_INDEXED_PER_TICK, SYNC_SILENCE_TICKS,
 };
+use crate::pacing::Mark;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
 use torrens_state::message::{PeerMessage, StatePart};
@@ -22,6 +23,8 @@ pub(super) struct Job {
     pub status: Status,
     /// Whether the request has been late, even if the sync now waits for it again.
     pub was_late: bool,
+    /// The probe that follows the last request.
+    pub probe: Option<Mark>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,6 +72,27 @@ impl Sync {
             self.jobs.retain(|_, job| job.is_awaited());
         }
         self.go_on(peers)
+    }
+
+    /// Ends the wait for peers that have echoed a later probe without answering, if an idle peer can take over. An echo
+    /// follows any answer in flight, so this does not affect a slow link.
+    pub fn skip_silent(
+        &mut self,
+        peers: ReplicaSet,
+        mut has_drained: impl FnMut(ReplicaId, &mut Option<Mark>) -> bool,
+    ) {
+        if peers.difference(self.given_up).iter().all(|peer| peer == self.me || self.jobs.contains_key(&peer)) {
+            return;
+        }
+        for peer in peers.iter() {
+            let silence = SYNC_SILENCE_TICKS + self.time_to_index(peer);
+            let job = self.jobs.get_mut(&peer).filter(|job| job.is_awaited() && self.tick >= job.since + silence);
+            if let Some(job) = job
+                && has_drained(peer, &mut job.probe)
+            {
+                job.status = Status::Awaited(self.tick);
+            }
+        }
     }
 
     /// Gives the excluded peers another chance now and then, so that a peer that trickles rows cannot stay the only source.
@@ -138,6 +162,7 @@ impl Sync {
                 since: self.tick,
                 status,
                 was_late: false,
+                probe: None,
             });
             self.jobs.insert(peer, Job { status, ..job });
             if !is_in_flight {
@@ -149,10 +174,12 @@ impl Sync {
 
     /// Each copy of the manifest that may be in flight doubles the wait for the next.
     fn patience_with(&self, peer: ReplicaId) -> u64 {
-        let indexing =
-            if self.answered.contains(peer) { 0 } else { self.signed.head.rows / SYNC_ROWS_INDEXED_PER_TICK };
         let copies = if self.layout.is_none() { self.late_peers().count() } else { 0 };
-        (SYNC_PATIENCE << copies.min(MAX_SYNC_DOUBLINGS)) + indexing
+        (SYNC_PATIENCE << copies.min(MAX_SYNC_DOUBLINGS)) + self.time_to_index(peer)
+    }
+
+    fn time_to_index(&self, peer: ReplicaId) -> u64 {
+        if self.answered.contains(peer) { 0 } else { self.signed.head.rows / SYNC_ROWS_INDEXED_PER_TICK }
     }
 
     fn next_job(&mut self, peer: ReplicaId) -> Asked {
@@ -213,7 +240,9 @@ impl Sync {
     /// Requests the next chunk of the job of `peer`, if it has one.
     pub(super) fn request_next(&mut self, peer: ReplicaId) -> Option<Step> {
         let job = self.jobs.get_mut(&peer)?;
-        (job.since, job.was_late) = (self.tick, !job.is_awaited());
+        job.since = self.tick;
+        job.was_late = !job.is_awaited();
+        job.probe = None;
         if job.was_late {
             job.status = Status::Late;
         }

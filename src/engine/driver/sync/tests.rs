@@ -277,6 +277,21 @@ fn a_complete_sync_finishes_although_the_last_peer_asked_is_silent() {
 }
 
 #[test]
+fn a_silent_peer_is_skipped_only_if_nothing_is_in_flight_and_another_is_idle() {
+    for (replicas, has_drained, is_skipped) in [(4, true, true), (4, false, false), (2, true, false)] {
+        let peers: ReplicaSet = (0..replicas).map(ReplicaId).collect();
+        let (mut sync, _) = Sync::begin(ME, source_state().1);
+        assert_eq!(sync.ask(peers).len(), 1);
+        let late = (0..=SYNC_PATIENCE).find(|_| {
+            sync.skip_silent(peers, |_, _| has_drained);
+            sync.tick(peers);
+            sync.late_peers().any(|peer| peer == BYZANTINE)
+        });
+        assert_eq!(late, Some(if is_skipped { crate::limits::SYNC_SILENCE_TICKS } else { SYNC_PATIENCE }));
+    }
+}
+
+#[test]
 fn a_peer_gets_time_to_index_a_large_state() {
     let (_, mut signed) = source_state();
     signed.head.rows = 1_000_000;
