@@ -35,7 +35,9 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
     // A key's earlier or further role does not make its grants the owners' own, but an earlier owner key's are.
     const REKEY: &str = "title rekey NAME --key a.key --new-key new.key";
     const SHARE: &str = "title protect NAME --key new.key --owner new.key --owner b.key --threshold 1";
-    let cases: [(&[&str], &str, &str); 5] = [
+    const TOGETHER: &str = "title protect NAME --key a.key --owner a.key --owner b.key --threshold 1 --recovery c.key";
+    let cases: [(&[&str], &str, &str); 6] = [
+        (&[TOGETHER, OWN_LOGIN, &format!("{REKEY} --replace a.key --key c.key")], "b.key --key c.key", "ssh-user:id1"),
         (&[OWN_LOGIN, REKEY, SHARE], "b.key", "ssh-user:id1"),
         (&[OWN_LOGIN, REKEY, "title protect NAME --key new.key --delegate d.key=@"], "d.key", "ssh-user:id1"),
         (&[REKEY, "title protect NAME --key new.key --delegate a.key=@", OWN_LOGIN], "a.key", ""),

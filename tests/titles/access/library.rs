@@ -52,7 +52,12 @@ fn a_program_manages_a_name_with_typed_requests() {
         assert!(matches!(draft.submit(&client).await, Err(Error::MissingSignatures(keys)) if keys == [new.public()]));
         assert!(draft.sign(&new)?);
         draft.submit(&client).await?;
-        accepted(owner.accept(None, false).await?).await?;
+        let acceptance = owner.accept(None, false).await?;
+        let consent = r#"_validation-persist TXT "names.example; accounturi=https://ca.example/acme/account/a""#;
+        let consent = Edit::default().add_text(&name, consent)?;
+        client.edit(&name, &consent, &[&alice]).await?;
+        acceptance.submit().await?;
+        assert!(matches!(client.edit(&name, &consent, &[&bob]).await, Err(Error::Withdrawn(_))));
 
         let order = Order::from_csr(&csr, vec![name.clone()])?;
         let issued = accepted(owner.issue_certificate(&order)).await?;

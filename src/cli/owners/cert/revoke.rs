@@ -101,7 +101,11 @@ impl Args {
         let mut serials = Vec::new();
         let mut unknown = Vec::new();
         for (serial, certificate) in certificates {
-            let report = self.revoke(&owner, serial, certificate).await?;
+            let report = self.revoke(&owner, serial, certificate).await.inspect_err(|_| {
+                serials
+                    .iter()
+                    .for_each(|serial| tracing::warn!("the certificate {serial} was revoked before this failure"));
+            })?;
             let is_not_valid =
                 |code| [Refusal::NoSuchCertificate.code(), Refusal::AlreadyRevoked.code()].contains(&code);
             match &report.done {

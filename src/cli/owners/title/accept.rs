@@ -71,11 +71,6 @@ impl Args {
             Signer::Passkey(key) => format!("{} (the identifier of your passkey)", key.public()),
         };
         let claim = self.code.as_ref().map(|code| find(code, "claim code", ClaimCode::parse)).transpose()?;
-        if !owner.cosigners.is_empty() {
-            tracing::warn!(
-                "a draft does not list the seller's ACME consents as withdrawn, so an old copy can restore them"
-            );
-        }
         let api = owner.api();
         let request = api.accept(claim, self.keep_certificates).await;
         let mut report = self.preview.submit(&owner, request).await?;

@@ -57,6 +57,16 @@ struct Tally {
     operations: usize,
 }
 
+#[derive(Serialize)]
+struct EditReport<'a> {
+    removed: &'a [String],
+    added: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    batches: Option<Tally>,
+    grants: grants::Difference,
+    notices: &'a [Notice],
+}
+
 impl Applied {
     /// The owner names at which RRsets were set or really deleted.
     pub fn names(&self) -> Vec<Name> {
@@ -77,14 +87,15 @@ impl Applied {
                 "Set or deleted {applied} RRsets in {operations} {noun}; {unchanged} were already in place.\n"
             );
         }
-        let mut report = Report::from(RequestReport { summary: text.clone() + next, ..self.outcome.clone().into() });
-        if matches!(self.outcome, Done::Draft(_)) && !self.diff.is_empty() {
-            report.text.insert_str(0, &format!("Once all have signed, the change is:\n{text}"));
-        }
-        fields(&self.diff, self.tally).for_each(|(field, value)| report.json[field] = value);
-        report.json["grants"] = json!(access);
-        Notice::add_all(&self.warnings, &mut report);
-        report
+        let summary = match self.outcome {
+            Done::Draft(_) if self.diff.is_empty() => String::new(),
+            Done::Draft(_) => format!("Once all have signed, the change is:\n{text}"),
+            _ => text + next,
+        };
+        let report =
+            RequestReport { summary, warnings: Some(Notice::print(&self.warnings)), ..self.outcome.clone().into() };
+        let Diff { removed, added, .. } = &self.diff;
+        report.with(EditReport { removed, added, batches: self.tally, grants: access, notices: &self.warnings }).into()
     }
 }
 

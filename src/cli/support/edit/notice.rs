@@ -40,8 +40,12 @@ impl Notice {
 
     /// Prints the notices, and returns the JSON fields for them.
     pub fn announce(notices: &[Self]) -> [(&'static str, Value); 2] {
-        notices.iter().for_each(|notice| tracing::warn!("{notice}"));
-        [("warnings", notices.iter().map(ToString::to_string).collect()), ("notices", json!(notices))]
+        [("warnings", Self::print(notices).into()), ("notices", json!(notices))]
+    }
+
+    /// Also returns the printed lines.
+    pub fn print(notices: &[Self]) -> Vec<String> {
+        notices.iter().map(ToString::to_string).inspect(|notice| tracing::warn!("{notice}")).collect()
     }
 
     pub fn add_all(notices: &[Self], report: &mut Report) {

@@ -21,7 +21,7 @@ use torrens_zone::name::Name;
 pub struct RequestReport<D = ()> {
     #[serde(flatten)]
     pub done: Done,
-    /// What an accepted request means for the user.
+    /// What the request means for the user, unless it was refused.
     #[serde(skip)]
     pub summary: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -151,7 +151,7 @@ impl<D> fmt::Display for RequestReport<D> {
             Done::Accepted(accepted) => write!(f, "{accepted}{}{access}", self.summary)?,
             Done::Unchanged => f.write_str(&self.summary)?,
             Done::Refused(denial) => f.write_str(&denial.text())?,
-            Done::Draft(draft) => write!(f, "{access}{draft}")?,
+            Done::Draft(draft) => write!(f, "{}{access}{draft}", self.summary)?,
             Done::DryRun { conflict } => {
                 let effect = match self.access.as_ref().map(|change| change.timing) {
                     _ if !access.is_empty() => &access,

@@ -92,13 +92,16 @@ impl History {
         Arc::new(Self { entries, is_whole })
     }
 
-    /// The earlier keys of the `remaining` owners, with their party and the time of their removal. A key counts only if no
-    /// other owner was left after that, because a removed owner can have had earlier keys too.
+    /// The earlier keys of the `remaining` owners, with their party and the time of their removal. A removed owner can have
+    /// had earlier keys too, so a key counts only if its successor has signed for the change, or no other owner was left.
     fn former_keys(&self, current: &Protection, remaining: &Protection) -> BTreeMap<PublicKey, (Party, Timestamp)> {
         let mut former = BTreeMap::new();
         let mut owners = BTreeSet::from_iter(current.owners.keys().iter().copied());
         for entry in self.entries.iter().take_while(|entry| entry.kind != EventKind::Transferred) {
-            let are_own = owners.iter().all(|key| remaining.owners.keys().contains(key) || former.contains_key(key));
+            let is_own = |key: &PublicKey| remaining.owners.keys().contains(key) || former.contains_key(key);
+            let (successors, _) = changed_keys(entry, Party::Owners);
+            let are_own = owners.iter().all(is_own)
+                || matches!(&successors[..], [key] if is_own(key) && entry.known_signers().contains(key));
             for party in [Party::Owners, Party::Lock, Party::Recovery] {
                 let (added, removed) = changed_keys(entry, party);
                 // A co-owner who was merely dropped is somebody else.

@@ -126,12 +126,8 @@ impl<'a> Request<'a> {
     pub async fn observe(&self, confirmed: &Confirmed) -> Change {
         let Some(prediction) = &self.prediction else { return self.change.clone() };
         let change = Box::pin(prediction.observe(self.owner.client, confirmed)).await;
-        if let Work::Act(Action::Accept | Action::AcceptWithCertificates) = self.work {
-            if prediction.failure.is_some() {
-                tracing::warn!("the seller's ACME consents could not be read, so they are not listed as withdrawn");
-            }
-            let buyer = Owner { claim: None, ..self.owner.clone() };
-            Box::pin(buyer.list_as_withdrawn(prediction.before.consents())).await;
+        if self.is_acceptance() {
+            Box::pin(Owner { claim: None, ..self.owner.clone() }.withdraw_sellers_consents(Some(prediction))).await;
         }
         change
     }
@@ -151,6 +147,10 @@ impl<'a> Request<'a> {
         Some((&self.prediction()?.before.protection, protection))
     }
 
+    fn is_acceptance(&self) -> bool {
+        matches!(self.work, Work::Act(Action::Accept | Action::AcceptWithCertificates))
+    }
+
     async fn attempt(&mut self) -> Result<Sent, Error> {
         let (mut attempt, mut previous) = (1, None);
         loop {
@@ -158,6 +158,11 @@ impl<'a> Request<'a> {
                 Some(operation) => operation,
                 None => self.next_operation().await?,
             };
+            // The seller may have added a consent since the preview, and it must be withdrawn too.
+            let is_outdated = |it: &Prediction| it.before.title.sequence.saturating_add(1) != operation.sequence;
+            if self.is_acceptance() && self.prediction().is_some_and(is_outdated) {
+                self.prediction = Box::pin(self.owner.request(operation.action.clone())).await?.prediction;
+            }
             let is_rescue = matches!(AccessRequest::from_action(&operation.action), Some(AccessRequest::Stolen { .. }));
             // A rescue names all that it keeps, so the thief's activity does not change its meaning.
             let is_new = previous.replace(operation.sequence) != Some(operation.sequence);
@@ -218,6 +223,15 @@ fn basis<'t>(copied: &'t AccessList, title: &'t TitleReport) -> Result<&'t Title
 }
 
 impl Owner<'_> {
+    /// Unstable: lists the consents that this owner's acceptance has deleted as withdrawn.
+    #[doc(hidden)]
+    pub async fn withdraw_sellers_consents(&self, acceptance: Option<&Prediction>) {
+        if acceptance.is_none_or(|it| it.failure.is_some()) {
+            tracing::warn!("the seller's ACME consents could not be read, so they are not listed as withdrawn");
+        }
+        self.list_as_withdrawn(acceptance.map(|it| it.before.consents()).unwrap_or_default()).await;
+    }
+
     /// Unstable: has replicas list grants that an operation has just deleted. That operation stands, so a failure is
     /// only a warning.
     #[doc(hidden)]

@@ -17,8 +17,8 @@ use torrens_zone::case::canonical;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
-/// The kind of a record, and a short digest. It authorizes nothing: a collision causes a needless refusal, or a
-/// wrong date in a report.
+/// The kind of a record, and a short digest. A collision causes a needless refusal, or a wrong author in a
+/// report and for `--keep-own`. The latter needs an owner to publish a record that the attacker has chosen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct GrantTag(#[serde(with = "hex_in_json")] [u8; 8]);
 
