@@ -197,6 +197,16 @@ fn expiry_rejections_and_stalls_are_reported() {
         assert_eq!(check.code, code, "{offset}: {check:?}");
     }
 
+    for (options, labels) in [
+        ("example.org", r#"transport="udp",rcode="REFUSED""#),
+        ("+tcp absent.names.example", r#"transport="tcp",rcode="NXDOMAIN""#),
+        ("+edns=1 +noednsnegotiation names.example", r#"transport="udp",rcode="BADVERS""#),
+    ] {
+        let mut dig = Command::new("dig");
+        Run::of(dig.args(["@127.0.0.1", "-p", &bed.dns(0).to_string()]).args(options.split(' '))).ok();
+        expect_metric(&bed, &format!("torrens_dns_queries_total{{{labels}}}"), |count| count > 0);
+    }
+
     let excess = 3;
     let connect = |_| TcpStream::connect(("127.0.0.1", bed.dns(0))).unwrap();
     let connections: Vec<_> = (0..MAX_DNS_CONNECTIONS_PER_CLIENT as u64 + excess).map(connect).collect();

@@ -152,6 +152,7 @@ where
     if !server.exchange(Transport::Exchange, client, Privacy::Encrypted).answer(&message, parsed, &mut answer) {
         return Refused::NoQuery.response();
     }
+    super::counters::Protocol::Https.count([&answer[..]]);
     let age = format!("max-age={}", freshness(&answer).unwrap_or(0));
     let mut response = Response::new(Full::from(answer));
     response.headers_mut().insert(CONTENT_TYPE, MESSAGE);

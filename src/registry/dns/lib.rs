@@ -29,6 +29,7 @@ pub mod catalog;
 pub mod certificates;
 pub mod connections;
 pub mod cookies;
+mod counters;
 mod denial;
 pub mod exchange;
 pub mod https;
@@ -73,6 +74,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use arc_swap::ArcSwap;
 
 pub use self::answer::{Answered, answer};
+#[doc(hidden)]
+pub use self::counters::responses;
 pub use self::lookup::fetch;
 pub use self::query::{Query, Refusal};
 pub use self::requestor::Settings;

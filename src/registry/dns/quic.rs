@@ -215,6 +215,7 @@ fn respond(framed: &[u8], address: IpAddr, server: &Server) -> Option<Vec<u8>> {
     if !server.exchange(Transport::Exchange, address, Privacy::Encrypted).answer(message, parsed, &mut answer) {
         return None;
     }
+    super::counters::Protocol::Quic.count([&answer[..]]);
     // An answer is never longer than a stream message; an altered one that is has no business here.
     let length = u16::try_from(answer.len()).ok()?;
     Some([&length.to_be_bytes()[..], &answer].concat())

@@ -22,6 +22,7 @@ use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::connections::{Activity, serve_connections_on};
+use super::counters::Protocol;
 use super::transfer::{self, Transfer};
 use super::{Server, Transport, query, seconds_now, update};
 use crate::limits::{
@@ -136,6 +137,7 @@ impl Pending {
     fn answer(&mut self, server: &Server) -> Next {
         let transport = if server.transfers { Transport::Stream } else { Transport::Exchange };
         let exchange = server.exchange(transport, self.client, self.privacy);
+        let protocol = if self.privacy == Privacy::Encrypted { Protocol::Tls } else { Protocol::Tcp };
         let message = &mut self.message;
         let mut at = 0;
         let mut next = Next::Read;
@@ -164,6 +166,7 @@ impl Pending {
                 next = Next::Close;
                 break;
             }
+            protocol.count([&message[..]]);
             // An answer is never longer than a stream message; an altered one that is has no business here.
             let length = u16::try_from(message.len()).unwrap_or_default();
             self.outgoing.extend_from_slice(&length.to_be_bytes());

@@ -18,6 +18,7 @@ use arrayvec::ArrayVec;
 use rand_core::{OsRng, RngCore};
 use socket2::Type;
 
+use super::counters::Protocol;
 use super::rrl::{Limiter, Verdict};
 use super::udp_syscalls::{Peer, Received, ignore_path_mtu, report_destinations, send};
 use super::{Replied, Requestor, Server, Transport, fetch, query, seconds_now, update};
@@ -156,6 +157,7 @@ fn serve(socket: &UdpSocket, mut received: Received, server: &Server, stop: &Ato
         }
         // Once for a batch: workers share the counter.
         server.settings.answered.fetch_add(replies.iter().flatten().count() as u64, Ordering::Relaxed);
+        Protocol::Udp.count(answers.iter().zip(&replies).filter(|(_, peer)| peer.is_some()).map(|(it, _)| &it[..]));
         send_all(socket, &answers, &replies);
     }
 }

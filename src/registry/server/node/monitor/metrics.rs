@@ -25,6 +25,7 @@ use torrens_client::report::health::{HealthReport, PrimaryHealth};
 use torrens_core::metrics::{Gauges, encode};
 use torrens_core::throttle::rejections;
 use torrens_core::time::Timestamp;
+use torrens_dns::Rcode;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::signing::heartbeat::{self, Heartbeat};
 use torrens_registry::signing::keys::KeyStatus;
@@ -360,6 +361,16 @@ fn requests(registry: &mut Registry, api: &Api) {
         rejected.get_or_create(&[("limit", limit)]).inc_by(count);
     }
     registry.register("rejections", "Requests rejected by a local limit", rejected);
+    let queries = Family::<[(&str, String); 2], Counter>::default();
+    for (transport, rcode, count) in torrens_dns::responses() {
+        let rcode = match rcode {
+            Rcode::BADVERS => "BADVERS".into(),
+            Rcode::BADCOOKIE => "BADCOOKIE".into(),
+            rcode => rcode.to_string(),
+        };
+        queries.get_or_create(&[("transport", transport.into()), ("rcode", rcode)]).inc_by(count);
+    }
+    registry.register("dns_queries", "DNS queries answered, without updates and zone transfers", queries);
     let Latencies { operations, updates, http } = &api.latencies;
     registry.register(
         "operation_duration_seconds",
