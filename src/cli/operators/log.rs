@@ -24,10 +24,18 @@ use crate::limits::{LOG_BURST, LOG_LINE_SECONDS};
 use torrens_core::throttle::{Limit, TokenBucket, nanos};
 use torrens_server::config::replica::LogLevel;
 
-/// Logs from now on; `TORRENS_LOG` overrules the level. The journal adds its own timestamps, so they are optional.
-pub fn start(level: LogLevel, clock: Option<SystemTime>) {
+/// Logs from now on; `TORRENS_LOG` overrules the level.
+pub fn start(level: LogLevel) {
+    let clock = (!is_journal()).then_some(SystemTime);
     let filter = EnvFilter::try_from_env("TORRENS_LOG").unwrap_or_else(|_| EnvFilter::new(level.as_str()));
     subscriber(filter, clock, io::stderr().is_terminal(), io::stderr).init();
+}
+
+/// Whether standard error goes to journald, which adds the time. Processes with another one inherit the variable too, so
+/// it must name this stream; see systemd.exec(5).
+fn is_journal() -> bool {
+    let Ok(stream) = rustix::fs::fstat(io::stderr()) else { return false };
+    std::env::var("JOURNAL_STREAM").is_ok_and(|named| named == format!("{}:{}", stream.st_dev, stream.st_ino))
 }
 
 fn subscriber<W>(filter: EnvFilter, clock: Option<SystemTime>, ansi: bool, writer: W) -> impl Subscriber + Send + Sync

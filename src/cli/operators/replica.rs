@@ -97,8 +97,7 @@ impl ReplicaArgs {
         };
         migration::check_current(&self.dir)?;
         let mut file = ReplicaFile::read(&self.dir.join("replica.toml"))?;
-        // Only the testbed passes this flag. It writes the log to a file.
-        log::start(file.config.log, self.until_stdin_ends.then(Default::default));
+        log::start(file.config.log);
         if let Some(port) = self.standby {
             tracing::warn!("standby: serving DNS on port {port} only. Restart without --standby to answer resolvers");
             file.stand_by(port);

@@ -125,7 +125,7 @@ impl Args {
 
     fn serve(&self) -> anyhow::Result<()> {
         let file = ReplicaFile::read(&self.dir.join("replica.toml"))?;
-        log::start(file.config.log, None);
+        log::start(file.config.log);
         run::run_newcomer(&self.dir, &file, self.passphrase_file.as_deref(), stop(self.until_stdin_ends))
     }
 }
