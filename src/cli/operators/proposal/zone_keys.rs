@@ -241,7 +241,9 @@ fn parse_rrset(text: &str, zone: &Name, rtype: Rtype) -> Result<Rrset, String> {
     if text.contains("PrivateKey:") || text.contains("PRIVATE KEY") {
         return Err("this is a private key: give the public key's file".into());
     }
-    let (rrsets, _) = check_record_file(text, "", zone, ASSUMED_DS_TTL).map_err(|errors| {
+    // The other sections of dig's output have the servers' NS and address records.
+    let answer = text.split_once(";; ANSWER SECTION:").and_then(|(_, rest)| rest.split("\n;; ").next());
+    let (rrsets, _) = check_record_file(answer.unwrap_or(text), "", zone, ASSUMED_DS_TTL).map_err(|errors| {
         errors.iter().map(|error| format!("line {}: {}", error.line, error.message)).collect::<Vec<_>>().join("; ")
     })?;
     match &rrsets[..] {
@@ -264,6 +266,16 @@ mod tests {
         let parse = |text: &str| parse_rrset(text, &zone, Rtype::DNSKEY).map(|rrset| rrset.rdatas().len());
         let key = "; a comment\nnames.example. IN DNSKEY 257 3 15 AAAAAAAAAAAAAAAAAAAAAAAAAAAA AAAAAAAAAAAAAAA=\n";
         assert_eq!(parse(&(key.to_owned() + &key.replace("257", "256"))), Ok(2));
+        let signature =
+            "names.example. 60 IN RRSIG DNSKEY 15 2 60 20300101000000 20200101000000 1 names.example. AAAA\n";
+        for written in [
+            key.replace("example. IN", "example IN"),
+            format!("{key}{signature}"),
+            key.replace("257 3 15 ", "257 3 15 (\r\n ").replace('=', "= ) ; KSK; alg = ED25519"),
+            format!(";; ANSWER SECTION:\n{key}\n;; AUTHORITY SECTION:\nnames.example. 60 IN NS ns.example.\n"),
+        ] {
+            assert_eq!(parse(&written), Ok(1), "{written}");
+        }
         for (other, found) in [
             ("", "none"),
             (&key.replace("names.", "www.names."), "DNSKEY for www.names.example."),

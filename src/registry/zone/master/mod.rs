@@ -205,7 +205,7 @@ pub fn check_records_with(
 }
 
 /// Like [`check_records`], for the text of a master file that holds some of a zone's records. It may have comments and
-/// directives, except `$INCLUDE`.
+/// directives, except `$INCLUDE`. Signatures are skipped, and the zone's name may lack its final dot, as from PowerDNS.
 #[doc(hidden)]
 pub fn check_record_file(
     text: &str,
@@ -215,7 +215,10 @@ pub fn check_record_file(
 ) -> Result<(Vec<(Name, Rrset)>, Findings), Findings> {
     let mut loader = refuse_includes;
     let mut reader = Reader::new(&mut loader);
-    read_record_file(&mut reader, text, file_name, State::of_title(origin, default_ttl, Dialect::Strict));
+    let mut state = State::of_title(origin, default_ttl, Dialect::Strict);
+    state.undotted = Some(origin.clone());
+    reader.budget.limit_to_title();
+    reader.read(text, file_name, &mut state, 0);
     finish_records(reader)
 }
 
