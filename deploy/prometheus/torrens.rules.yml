@@ -202,21 +202,21 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.zone }} is waiting for its parent to change the DS records"
-          description: "Give the parent the records from `torrens ds`, and check that a quorum of replicas observes it."
+          description: "Run `torrens status`, and give the parent only the records that it asks for."
       - alert: TorrensDelegationBroken
         expr: torrens_findings{kind=~"parent-ds|introduction", result="failed"} > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "Validating resolvers reject {{ $labels.zone }}"
-          description: "Give the parent the records from `torrens ds`."
+          description: "Run `torrens status`, and give the parent only the records that it asks for."
       - alert: TorrensDelegationAtRisk
         expr: torrens_findings{kind=~"parent-ds|introduction", result="warning"} > 0
         for: 15m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.zone }} needs a new DS record soon"
-          description: "Give the parent the records from `torrens ds`."
+          description: "Run `torrens status`, and give the parent only the records that it asks for."
       - alert: TorrensRootHoldersLow
         expr: torrens_findings{kind="root-holders"} > 0
         for: 1h

@@ -1,10 +1,13 @@
 //! Guides a public zone's delegation into the cluster, and out again.
 //!
-//! [`observe`] queries the parent and the zone's servers, [`caches`] works out what resolvers may still hold, [`steps`]
-//! chooses the one step that is safe, and [`wording`] describes it. The responses are not authenticated, so the result is
-//! only advice: nothing here changes the cluster.
+//! [`observe`] queries the parent and the zone's servers, [`caches`] works out what resolvers may still hold, [`chain`]
+//! finds faults, [`steps`] chooses the one step that is safe, and [`wording`] describes it. The responses are not
+//! authenticated, so the result is only advice: nothing here changes the cluster.
 
 mod caches;
+mod chain;
+#[cfg(test)]
+mod model;
 #[cfg(feature = "server")]
 pub(super) mod new_zone;
 mod observe;
@@ -18,13 +21,15 @@ use std::collections::BTreeSet;
 use futures_util::{StreamExt, stream};
 
 use self::caches::Caches;
-use self::observe::Observation;
+use self::chain::Fault;
+use self::observe::{Observation, Obstacle};
 pub(super) use self::steps::Step;
 use crate::cli::local_time;
 use crate::limits::{CONCURRENT_DELEGATIONS, MAX_TTL};
 use torrens_client::internal::{Delegation, apex_rrset};
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_client::{Client, NotConfirmed};
+use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::internal::member_names::host_of;
 use torrens_registry::signing::keyring::report::{KeyReport, KeysReport};
@@ -36,6 +41,7 @@ const UNDECLARED: &str = "a DS record breaks a domain that is not delegated to t
     pass `torrens proposal new delegation ZONE public`, and follow `torrens status`.";
 
 /// What the replicas agree on.
+#[derive(Clone)]
 struct Zone {
     name: Name,
     goal: Delegation,
@@ -49,6 +55,7 @@ struct Zone {
 pub(super) struct Guide {
     zone: Zone,
     seen: Option<Observation>,
+    fault: Option<Fault>,
     pub step: Step,
     /// Whether resolvers query only servers of the cluster's zone, at their current addresses.
     pub is_settled: bool,
@@ -67,12 +74,34 @@ impl Zone {
 }
 
 impl Guide {
+    /// Adds the observation to `caches`, and chooses the step.
+    fn new(zone: Zone, seen: Observation, caches: &mut Caches, now: Timestamp) -> Self {
+        caches.observe(&zone, &seen, now);
+        let fault = chain::fault(&zone, &seen, caches);
+        let situation = steps::Situation { zone: &zone, seen: &seen, caches, now };
+        let step = if fault.as_ref().is_some_and(Fault::stops_advice) { Step::Repair } else { situation.next() };
+        let is_settled = situation.is_settled();
+        caches.has_arrived |= is_settled && fault.is_none();
+        caches.has_left |= step == Step::Left;
+        Self { zone, seen: Some(seen), fault, step, is_settled, is_referral_aged: caches.referral.settled <= now }
+    }
+
+    fn unknown(zone: Zone, obstacle: Obstacle) -> Self {
+        let step = Step::Unknown(obstacle);
+        Self { zone, seen: None, fault: None, step, is_settled: false, is_referral_aged: false }
+    }
+
+    /// Whether there is a step or a fault to report.
+    pub fn has_verdict(&self) -> bool {
+        self.fault.is_some() || !matches!(self.step, Step::Unknown(_))
+    }
+
     /// Whether a rollover's own DS step is safe, and needed because the parent cannot be observed from here.
     pub fn defers_to_rollover(&self) -> bool {
         let keys = &self.zone.keys;
         // If the parent already trusts only the cluster, no other provider depends on its DS records.
         let is_own = |ds: &String| keys.keys.iter().any(|key| ds.starts_with(&format!("{} ", key.tag)));
-        matches!(self.step, Step::Unknown(_))
+        !self.has_verdict()
             && self.zone.goal == Delegation::Public
             && keys.keys.iter().all(|key| !key.foreign)
             && keys.parent_ds.as_ref().is_some_and(|seen| !seen.is_empty() && seen.iter().all(is_own))
@@ -101,23 +130,17 @@ pub(super) async fn guides(client: &Client, settings: &ConfigurationReport) -> R
 }
 
 async fn guide(client: &Client, zone: Zone) -> Guide {
-    let observed = Box::pin(observe::observe(client, &zone)).await;
-    match observed.and_then(|seen| Ok((Caches::update(client, &zone, &seen, local_time())?, seen))) {
-        Ok((caches, seen)) => {
-            let situation = steps::Situation { zone: &zone, seen: &seen, caches: &caches, now: local_time() };
-            let (step, is_settled) = (situation.next(), situation.is_settled());
-            Guide {
-                zone,
-                seen: Some(seen),
-                step,
-                is_settled,
-                is_referral_aged: caches.referral.settled <= local_time(),
-            }
-        }
-        Err(obstacle) => {
-            Guide { zone, seen: None, step: Step::Unknown(obstacle), is_settled: false, is_referral_aged: false }
-        }
-    }
+    let seen = match Box::pin(observe::observe(client, &zone)).await {
+        Ok(seen) => seen,
+        Err(obstacle) => return Guide::unknown(zone, obstacle),
+    };
+    let advise = |caches: &mut Caches| Guide::new(zone.clone(), seen.clone(), caches, local_time());
+    // Without stored observations no wait would end, but a fault still shows.
+    Caches::update(client, &zone.name, advise).unwrap_or_else(|obstacle| Guide {
+        fault: advise(&mut Caches::default()).fault,
+        seen: Some(seen.clone()),
+        ..Guide::unknown(zone.clone(), obstacle)
+    })
 }
 
 /// Warnings for commands that print the DS records of these zones. Also prints [`UNDECLARED`] where it applies.

@@ -1,6 +1,7 @@
 """Operators who know no procedure. They pass each printed step, with its records, to whoever it names."""
 
 import calendar
+import json
 import re
 import time
 from collections import Counter
@@ -10,7 +11,7 @@ from drills.adoption.servers import Provider, Registry
 from drills.adoption.traffic import Loop
 from drills.checks import contains, equal, eventually
 from drills.decade.world import World
-from drills.host import REPLICA, Host
+from drills.host import REPLICA, ZONE, Host
 
 # Seconds for one move. The clocks skip a wait that is longer.
 _PATIENCE = 600
@@ -40,8 +41,9 @@ class Operators:
         while True:
             self.lookups.check()
             self.edits.check()
+            self.registry.poll_cds()
             status = self.world.members[0].status()
-            equal([it for it in status["troubles"] if re.search("validation|DS|delegation", str(it))], [], "problems")
+            equal([it for it in status["troubles"] if re.search("validation|DS|delegat", str(it))], [], "problems")
             tasks = [it for it in status["waiting"] + status["waiting_for_others"] if "backup" not in it["what"]]
             if not tasks and status["delegations"][0]["settled"]:
                 return dict(self._work)
@@ -49,10 +51,19 @@ class Operators:
             if tasks[0] != previous:
                 previous = tasks[0]
                 print(f"{time.strftime('%T')} {previous['what']}: {previous['action']}", flush=True)
+                self._ask_second_operator(previous["action"])
                 self._obey(previous["action"], previous.get("records", []), provider)
                 if "systemctl" in previous["action"]:
                     return dict(self._work)
             time.sleep(1)
+
+    def _ask_second_operator(self, action: str) -> None:
+        """She has seen nothing of the move, so she may only wait longer than the first."""
+        command = "torrens status --json --state $(mktemp -d)"
+        status = json.loads(self.world.members[1].host.run(command, check=False).stdout)
+        for task in status["waiting"]:
+            if action.startswith("wait until") and ZONE in task["what"]:
+                assert not task["action"].startswith("the parent's"), f"{action}, but she is told: {task}"
 
     def _obey(self, action: str, records: list[str], provider: Provider) -> None:
         first, commands = self.world.members[0], re.findall(r"`([^`]+)`", action)
@@ -81,6 +92,8 @@ class Operators:
             provider.follow(self.world.members[0].host.address)
         elif "adds these records" in action:
             provider.add_key(*records)
+        elif "CDS" in action:
+            provider.withdraw_cds()
         else:
             contains(action, "stops copying")
             self.edits.stop()

@@ -50,6 +50,7 @@ class Knot(Server):
     def __init__(self, lab: Lab, name: str, zone: str, signs: bool) -> None:
         super().__init__(lab, name)
         self.zone, self.signs = zone, signs
+        self._policy = ""
         self._configure(None)
 
     def _configure(self, primary: str | None) -> None:
@@ -61,7 +62,7 @@ class Knot(Server):
             f"database:\n  storage: {self.directory}\nlog:\n  - target: stdout\n    any: info\n"
             f"remote:\n  - id: cluster\n    address: {primary or self.address}\n"
             "acl:\n  - id: all\n    action: [notify, transfer]\n"
-            f"policy:\n  - id: own\n    dnskey-ttl: {TTL}\n    zsk-lifetime: 0\n    cds-cdnskey-publish: none\n"
+            f"policy:\n  - id: own\n    dnskey-ttl: {TTL}\n    zsk-lifetime: 0\n{self._policy}"
             f"zone:\n  - domain: {self.zone}\n" + "".join(f"    {it}\n" for it in options)
         )
 
@@ -80,12 +81,13 @@ class Knot(Server):
 
 
 class Registry(Knot):
-    """The signed parent. It also has the addresses of the `others`."""
+    """The signed parent, which polls CDS records. It also has the addresses of the `others`."""
 
     def __init__(self, lab: Lab, others: Sequence[Server]) -> None:
         super().__init__(lab, "registry", PARENT, signs=True)
         self._own = [f"@ SOA registry hostmaster 1 3600 600 432000 {TTL}", "@ NS registry"]
         self._own += [f"{it.name} A {it.address}" for it in (self, *others)]
+        self._others = others
         self._referral: list[str] = []
         self._ds: list[str] = []
 
@@ -97,6 +99,17 @@ class Registry(Knot):
         """A registry chooses the TTL itself."""
         self._ds = [f"{ZONE}. DS {it.split(' DS ')[1]}" for it in records]
         self.serve(self._own + self._referral + self._ds)
+
+    def poll_cds(self) -> None:
+        """Follows a secure child whose servers all have the same CDS records (RFC 7344)."""
+        hosts = {it.split()[-1] for it in self._referral if " NS " in it}
+        addresses = [it.address for it in self._others if f"{it.host}." in hosts]
+        addresses += [it.split()[-1] for it in self._referral if " A " in it]
+        answers = {frozenset(self.lab.dig(it, "+short", "+nosplit", ZONE, "CDS").splitlines()) for it in addresses}
+        if self._ds and len(answers) == 1 and (records := answers.pop()):
+            wanted = [f"{ZONE}. DS {it}" for it in sorted(records)]
+            if wanted != sorted(self._ds):
+                self.set_ds(wanted)
 
 
 class Provider(Knot):
@@ -132,6 +145,12 @@ class Provider(Knot):
     def add_key(self, record: str) -> None:
         (self.directory / "cluster.key").write_text(record + "\n")
         self.lab.run("keymgr", "-c", self.config, ZONE, "import-pub", self.directory / "cluster.key")
+        self.control("zone-sign", ZONE)
+
+    def withdraw_cds(self) -> None:
+        self._policy = "    cds-cdnskey-publish: none\n"
+        self._configure(self._primary)
+        self.control("reload")
         self.control("zone-sign", ZONE)
 
     def detach(self) -> None:

@@ -38,8 +38,8 @@ def await_parents_turn(site: Site, zone: str) -> None:
 
 def finish_rollover(site: Site, zone: str) -> None:
     member = site.members[0]
-    member.follow(entry("ParentDsPending").without("torrens ds"), {"ZONE": zone})
-    site.delegate({zone: member.follow(entry("ParentDsPending").only("torrens ds"), {"ZONE": zone}).stdout})
+    contains(member.follow(entry("ParentDsPending"), {"ZONE": zone}).stdout, f"torrens ds {zone}")
+    site.delegate({zone: member.run(f"torrens ds {zone}").stdout})
     site.await_metric(member, f'torrens_zone_key_rollover{{zone="{zone}."}}', 0)
 
 
@@ -74,7 +74,7 @@ def parent_has_wrong_ds(site: Site) -> None:
     site.await_fault("matches none of the zone's keys", "torrens ds")
     for zone in ZONES:
         equal(site.client(f"check {zone}", check=False).code, 5, f"the exit code of the check of {zone}")
-        site.delegate({zone: member.follow(entry("ParentDsPending").only("torrens ds"), {"ZONE": zone}).stdout})
+        site.delegate({zone: member.run(f"torrens ds {zone}").stdout})
     site.verify()
 
 

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Zone;
 use super::observe::{Observation, Obstacle, foreign};
-use crate::limits::MAX_TTL;
+use crate::limits::{ASSUMED_DS_TTL, MAX_TTL};
 use torrens_client::Client;
-use torrens_client::internal::client_state;
+use torrens_client::internal::{Delegation, client_state};
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_core::time::Timestamp;
@@ -25,6 +25,13 @@ pub(super) struct Caches {
     pub dnskeys: Cached,
     /// Whether the zone had no delegation at first, and no other provider has served it since.
     pub is_new: bool,
+    #[serde(default)]
+    pub was_delegated: bool,
+    /// Whether a move in has settled, and no exit has been declared since.
+    #[serde(default)]
+    pub has_arrived: bool,
+    #[serde(default)]
+    pub has_left: bool,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -61,7 +68,13 @@ impl Cached {
 
 impl Caches {
     pub fn observe(&mut self, zone: &Zone, seen: &Observation, now: Timestamp) {
-        let (parent, delay) = (&seen.parent, zone.keys.policy.propagation_delay);
+        let is_public = zone.goal == Delegation::Public;
+        self.has_arrived &= is_public;
+        self.has_left &= !is_public;
+        // A change has not happened until all of the parent's servers show it.
+        let [parent] = &seen.parents[..] else { return };
+        let delay = zone.keys.policy.propagation_delay;
+        self.was_delegated |= !parent.referral.is_empty();
         self.is_new |= self.referral.digest.is_none() && parent.referral.is_empty();
         self.is_new &= parent.referral.is_empty() || parent.referral == seen.wanted && parent.ds.is_empty();
         self.is_new &= foreign(&seen.delegated).is_empty();
@@ -69,6 +82,12 @@ impl Caches {
         let ns_ttl = seen.delegated.iter().flat_map(|it| &it.copy).map(|it| it.ns_ttl).fold(parent.ns_ttl, u32::max);
         // A provider can also leave by becoming a secondary, under the same name and address.
         self.referral.observe(&(&parent.referral, foreign(&seen.delegated).is_empty()), ns_ttl, delay, now);
+        // The DS records of a signed zone may have been removed just before this user's first look.
+        let mut copies = seen.delegated.iter().flat_map(|it| &it.copy);
+        let is_signed = !copies.all(|copy| copy.dnskeys.is_empty() || copy.is_clusters && is_public);
+        if self.ds.digest.is_none() && parent.ds.is_empty() && is_signed {
+            self.ds.ttl = ASSUMED_DS_TTL;
+        }
         self.ds.observe(&parent.ds, parent.ds_ttl, delay, now);
         let others = [foreign(&seen.delegated), foreign(&seen.targets)].concat();
         if let Some(ttl) = others.iter().map(|(_, copy)| copy.dnskey_ttl).max() {
@@ -77,17 +96,17 @@ impl Caches {
         }
     }
 
-    /// Adds an observation to the stored ones. A damaged file only restarts the waits.
-    pub fn update(client: &Client, zone: &Zone, seen: &Observation, now: Timestamp) -> Result<Self, Obstacle> {
+    /// Lets `change` update a zone's stored observations. A damaged file only restarts the waits.
+    pub fn update<T>(client: &Client, zone: &Name, change: impl FnOnce(&mut Self) -> T) -> Result<T, Obstacle> {
         let file = client.state_file("delegations").ok_or(Obstacle::NoState)?;
         let stored = std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let mut all: BTreeMap<Name, Self> = stored.unwrap_or_default();
-        let mut caches = all.get(&zone.name).cloned().unwrap_or_default();
-        caches.observe(zone, seen, now);
-        if all.insert(zone.name.clone(), caches.clone()).as_ref() != Some(&caches) {
+        let mut caches = all.get(zone).cloned().unwrap_or_default();
+        let result = change(&mut caches);
+        if all.insert(zone.clone(), caches.clone()) != Some(caches) {
             let save = || client_state::save(&file, &serde_json::to_vec(&all)?);
             save().map_err(|_| Obstacle::NoState)?;
         }
-        Ok(caches)
+        Ok(result)
     }
 }

@@ -2,18 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::slice;
 
 use futures_util::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
+use super::chain::lists;
 use super::{Zone, hosts};
 use crate::cli::local_time;
-use crate::limits::{HOST_LOOKUP_TIMEOUT, MAX_OBSERVED_ADDRESSES, MAX_OBSERVED_SERVERS};
+use crate::limits::{HOST_LOOKUP_TIMEOUT, MAX_OBSERVED_ADDRESSES, MAX_OBSERVED_HOPS, MAX_OBSERVED_SERVERS};
 use torrens_client::Client;
 use torrens_client::internal::Delegation;
 use torrens_client::internal::dns::Response;
 use torrens_registry::signing::keyring::ZoneAlgorithm;
+use torrens_registry::signing::keyring::parent::ds_of;
 use torrens_registry::signing::rrsig::Validity;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -24,19 +27,23 @@ const ADDRESS_TYPES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
 /// Name servers, with the addresses of those inside the zone.
 pub(super) type Referral = BTreeMap<Name, BTreeSet<IpAddr>>;
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Observation {
-    pub parent: Parent,
+    /// The distinct answers of the parent's servers, at least one.
+    pub parents: Vec<Parent>,
     /// The referral that matches the zone's own NS records or, if it is leaving, the next provider's servers.
     pub wanted: Referral,
-    /// The servers of the parent's referral.
+    /// The servers of any referral, and those to which their own NS and address records lead (RFC 2181 §5.4.1).
+    pub reachable: Vec<Server>,
+    /// The servers of the parent's referrals.
     pub delegated: Vec<Server>,
     /// The servers of `wanted`.
     pub targets: Vec<Server>,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Parent {
+    pub host: Name,
     pub referral: Referral,
     pub ns_ttl: u32,
     pub ds: Vec<Vec<u8>>,
@@ -49,7 +56,12 @@ pub(super) struct Parent {
 #[derive(Clone)]
 pub(super) struct Server {
     pub host: Name,
+    pub address: Option<IpAddr>,
+    /// The server whose records lead here, unless the parent's do.
+    pub via: Option<Name>,
     pub copy: Option<ZoneCopy>,
+    /// Whether its signatures have expired. It then counts as having no copy.
+    pub is_expired: bool,
 }
 
 /// What one server has at the apex.
@@ -58,12 +70,59 @@ pub(super) struct ZoneCopy {
     /// Whether the cluster has signed it, as at a member or a secondary.
     pub is_clusters: bool,
     pub goal: Option<Delegation>,
-    pub ns: BTreeSet<Name>,
+    pub ns: Referral,
     pub ns_ttl: u32,
     pub dnskeys: Vec<Vec<u8>>,
     pub dnskey_ttl: u32,
     /// The keys that sign `dnskeys`, and those whose algorithm this program cannot verify.
     pub signers: Vec<Vec<u8>>,
+    /// The key that signs the other records, if this program can verify it.
+    pub zone_signer: Option<Vec<u8>>,
+    /// The DS records that its CDS RRset and its CDNSKEY RRset ask for, if it has them (RFC 7344).
+    pub requested_ds: Vec<Vec<Vec<u8>>>,
+}
+
+impl Observation {
+    /// The first answer. Steps are chosen only if there is no other.
+    pub fn parent(&self) -> &Parent {
+        &self.parents[0]
+    }
+
+    /// Whether a resolver can reach the cluster's zone or a current copy of it, or the parent trusts its keys.
+    pub fn involves_cluster(&self, zone: &Zone) -> bool {
+        let is_listed = |key: &Vec<u8>| self.parents.iter().any(|parent| lists(&zone.name, &parent.ds, key));
+        let mut copies = self.reachable.iter().flat_map(|server| &server.copy);
+        copies.any(|copy| copy.is_clusters || copy.goal.as_ref() == Some(&zone.goal))
+            || zone.dnskeys(|key| !key.foreign).iter().any(is_listed)
+    }
+}
+
+impl Server {
+    /// A member that is down has an empty copy, and no answer.
+    pub fn answer(&self) -> Option<&ZoneCopy> {
+        self.copy.as_ref().filter(|copy| !copy.ns.is_empty())
+    }
+}
+
+/// The hosts and addresses that have been queried.
+#[derive(Default)]
+pub(super) struct Visited(BTreeSet<(Name, Option<IpAddr>)>);
+
+impl Visited {
+    /// The part of `referral` that no earlier call has returned.
+    pub fn unvisited(&mut self, referral: &Referral) -> Referral {
+        let mut new = Referral::new();
+        for (host, glue) in referral {
+            for address in glue.iter().copied().map(Some).chain(glue.is_empty().then_some(None)) {
+                if self.0.len() < MAX_OBSERVED_SERVERS * MAX_OBSERVED_ADDRESSES
+                    && self.0.insert((host.clone(), address))
+                {
+                    new.entry(host.clone()).or_default().extend(address);
+                }
+            }
+        }
+        new
+    }
 }
 
 /// Why there is no advice.
@@ -71,7 +130,8 @@ pub(super) struct ZoneCopy {
 pub(in crate::cli::operators) enum Obstacle {
     NoParent,
     ParentSilent,
-    ParentDiffers,
+    /// Two servers of the parent with different answers.
+    ParentDiffers(Name, Name),
     SharedServer,
     MembersSilent,
     NoAddress(Name),
@@ -79,11 +139,27 @@ pub(in crate::cli::operators) enum Obstacle {
 }
 
 pub(super) async fn observe(client: &Client, zone: &Zone) -> Result<Observation, Obstacle> {
-    let (parent, wanted) = tokio::try_join!(parent(zone), wanted(client, zone))?;
-    let (delegated, targets) = tokio::join!(servers(client, zone, &parent.referral), async {
-        if wanted == parent.referral { None } else { Some(servers(client, zone, &wanted).await) }
+    let (parents, wanted) = tokio::try_join!(parents(zone), wanted(client, zone))?;
+    let (reachable, targets) = tokio::join!(reachable(client, zone, &parents), async {
+        let is_delegated = parents.iter().all(|parent| parent.referral == wanted);
+        if is_delegated { None } else { Some(servers(client, zone, &wanted, None).await) }
     });
-    Ok(Observation { parent, wanted, targets: targets.unwrap_or_else(|| delegated.clone()), delegated })
+    let delegated = Vec::from_iter(reachable.iter().filter(|server| server.via.is_none()).cloned());
+    Ok(Observation { parents, wanted, reachable, targets: targets.unwrap_or_else(|| delegated.clone()), delegated })
+}
+
+async fn reachable(client: &Client, zone: &Zone, parents: &[Parent]) -> Vec<Server> {
+    let mut visited = Visited::default();
+    let mut found = Vec::new();
+    let mut next = Vec::from_iter(parents.iter().map(|parent| (visited.unvisited(&parent.referral), None)));
+    for _ in 0..MAX_OBSERVED_HOPS {
+        let new =
+            join_all(next.iter().map(|(referral, via)| servers(client, zone, referral, via.clone()))).await.concat();
+        let follow = |it: &Server| Some((visited.unvisited(&it.copy.as_ref()?.ns), Some(it.host.clone())));
+        next = new.iter().filter_map(follow).collect();
+        found.extend(new);
+    }
+    found
 }
 
 async fn wanted(client: &Client, zone: &Zone) -> Result<Referral, Obstacle> {
@@ -131,76 +207,131 @@ async fn parent_hosts(zone: &Name) -> Option<BTreeSet<Name>> {
     None
 }
 
-/// Most of the parent's servers must answer, and all that do must agree. One that is always down must not prevent a move.
-async fn parent(zone: &Zone) -> Result<Parent, Obstacle> {
+/// Most of the parent's servers must answer. One that is always down must not prevent a move.
+async fn parents(zone: &Zone) -> Result<Vec<Parent>, Obstacle> {
     let hosts = parent_hosts(&zone.name).await.ok_or(Obstacle::NoParent)?;
-    let ask_host = async |host: Name| join_all(sockets(resolve(&host).await).map(|it| ask_parent(it, zone))).await;
+    let ask_host =
+        async |host: Name| join_all(sockets(resolve(&host).await).map(|it| ask_parent(&host, it, zone))).await;
     let answers = join_all(hosts.into_iter().take(MAX_OBSERVED_SERVERS).map(ask_host)).await;
     let has_majority = 2 * answers.iter().filter(|host| host.iter().any(Option::is_some)).count() > answers.len();
-    if answers.iter().flatten().flatten().any(|it| it.hides_referral) {
-        return Err(Obstacle::SharedServer);
+    let mut distinct = Vec::<Parent>::new();
+    for answer in answers.into_iter().flatten().flatten() {
+        if answer.hides_referral {
+            return Err(Obstacle::SharedServer);
+        }
+        if !distinct.iter().any(|other| other.referral == answer.referral && other.ds == answer.ds) {
+            distinct.push(answer);
+        }
     }
-    let mut answers = answers.into_iter().flatten().flatten();
-    let first = answers.next().filter(|_| has_majority).ok_or(Obstacle::ParentSilent)?;
-    let agree = answers.all(|other| other.referral == first.referral && other.ds == first.ds);
-    if agree { Ok(first) } else { Err(Obstacle::ParentDiffers) }
+    if has_majority { Ok(distinct) } else { Err(Obstacle::ParentSilent) }
 }
 
-async fn ask_parent(server: SocketAddr, child: &Zone) -> Option<Parent> {
+async fn ask_parent(host: &Name, server: SocketAddr, child: &Zone) -> Option<Parent> {
     let zone = &child.name;
     let ask = |rtype| Response::from_server(server, zone, rtype);
     let (response, ds) = tokio::join!(ask(Rtype::NS), ask(Rtype::DS));
-    let (response, ds) = (response?, ds.filter(|it| it.is_authoritative)?.rrset(zone, Rtype::DS));
-    let mut parent = Parent::default();
-    if let Some(ns) = response.rrset(zone, Rtype::NS) {
-        let glue =
-            |host: &Name| addresses(ADDRESS_TYPES.map(|it| response.rrset(host, it).filter(|_| host.is_within(zone))));
-        parent.referral = hosts(&ns).iter().map(|host| (host.clone(), glue(host))).collect();
-        parent.ns_ttl = ns.ttl;
-        let stays = child.goal == Delegation::Public && own_signature(&response, child).is_some_and(is_current);
-        parent.hides_referral = response.is_authoritative && !stays;
-    }
-    // The TTL of DS records that may just have been removed is unknown.
-    (parent.ds, parent.ds_ttl) = ds.map_or((Vec::new(), parent.ns_ttl), |ds| (ds.rdatas().to_vec(), ds.ttl));
-    Some(parent)
+    let response = response?;
+    // A parent without DNSSEC support answers with the referral (RFC 1034 §4.3.2).
+    let ds = ds.filter(|it| it.is_authoritative || it.rrset(zone, Rtype::NS).is_some())?.rrset(zone, Rtype::DS);
+    let ns = response.rrset(zone, Rtype::NS);
+    let glue =
+        |host: &Name| addresses(ADDRESS_TYPES.map(|it| response.rrset(host, it).filter(|_| host.is_within(zone))));
+    let stays = child.goal == Delegation::Public && own_signature(&response, child).is_some_and(is_current);
+    let ns_ttl = ns.as_ref().map_or(0, |ns| ns.ttl);
+    Some(Parent {
+        host: host.clone(),
+        referral: ns.iter().flat_map(hosts).map(|host| (host.clone(), glue(&host))).collect(),
+        ns_ttl,
+        ds: ds.as_ref().map(|ds| ds.rdatas().to_vec()).unwrap_or_default(),
+        ds_ttl: ds.map_or(ns_ttl, |ds| ds.ttl),
+        hides_referral: ns.is_some() && response.is_authoritative && !stays,
+    })
 }
 
-async fn servers(client: &Client, zone: &Zone, referral: &Referral) -> Vec<Server> {
+async fn servers(client: &Client, zone: &Zone, referral: &Referral, via: Option<Name>) -> Vec<Server> {
     let ask_host = async |(host, glue): (Name, BTreeSet<IpAddr>)| {
-        let addresses = if glue.is_empty() { resolve(&host).await } else { glue };
-        let is_member =
-            sockets(addresses.clone()).any(|it| client.cluster().replicas.iter().any(|member| member.dns == it));
-        let mut copies = join_all(sockets(addresses).map(|address| ask_server(address, zone))).await;
-        copies.retain(Option::is_some);
-        if copies.is_empty() {
+        let addresses = Vec::from_iter(sockets(if glue.is_empty() { resolve(&host).await } else { glue }));
+        let silent = Server {
+            host,
+            address: addresses.first().map(SocketAddr::ip),
+            via: via.clone(),
+            copy: None,
+            is_expired: false,
+        };
+        let answers = join_all(addresses.iter().map(|address| ask_server(*address, zone))).await;
+        let answering = addresses.iter().zip(answers).filter_map(|(address, answer)| {
+            let (copy, is_expired) = answer?;
+            Some(Server {
+                address: Some(address.ip()),
+                copy: (!is_expired).then_some(copy),
+                is_expired,
+                ..silent.clone()
+            })
+        });
+        let mut found = Vec::from_iter(answering);
+        if found.is_empty() {
             // Other checks report a member that is down.
-            copies.push(is_member.then(|| ZoneCopy { is_clusters: true, ..ZoneCopy::default() }));
+            let is_member = client.cluster().replicas.iter().any(|member| addresses.contains(&member.dns));
+            found.push(Server {
+                copy: is_member.then(|| ZoneCopy { is_clusters: true, ..ZoneCopy::default() }),
+                ..silent
+            });
         }
-        copies.into_iter().map(|copy| Server { host: host.clone(), copy }).collect::<Vec<_>>()
+        found
     };
     join_all(referral.clone().into_iter().take(MAX_OBSERVED_SERVERS).map(ask_host)).await.concat()
 }
 
-async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<ZoneCopy> {
+/// Also returns whether the signatures have expired.
+async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<(ZoneCopy, bool)> {
     let apex = &zone.name;
-    let ask = async |rtype| Response::from_server(server, apex, rtype).await.filter(|it| it.is_authoritative);
-    let (ns, txt, keys) = tokio::join!(ask(Rtype::NS), ask(Rtype::TXT), ask(Rtype::DNSKEY));
-    let (ns, txt, keys) = (ns?, txt?, keys?);
-    let is_clusters = match own_signature(&ns, zone) {
-        // A DS record would make this secondary's answers bogus.
-        Some(validity) if !is_current(validity) => return None,
-        signature => signature.is_some(),
-    };
-    let ns = ns.rrset(apex, Rtype::NS)?;
+    let ask =
+        async |name: &Name, rtype| Response::from_server(server, name, rtype).await.filter(|it| it.is_authoritative);
+    let records = async |name: &Name, rtype| ask(name, rtype).await?.rrset(name, rtype);
+    let (ns, txt, keys, cds, cdnskey) = tokio::join!(
+        ask(apex, Rtype::NS),
+        ask(apex, Rtype::TXT),
+        ask(apex, Rtype::DNSKEY),
+        records(apex, Rtype::CDS),
+        records(apex, Rtype::CDNSKEY)
+    );
+    let response = ns?;
+    let ns = response.rrset(apex, Rtype::NS)?;
+    let goal = Some(Delegation::in_rrset(txt?.rrset(apex, Rtype::TXT).as_ref()));
+    let keys = keys?;
     let (dnskeys, dnskey_ttl) =
         keys.rrset(apex, Rtype::DNSKEY).map(|it| (it.rdatas().to_vec(), it.ttl)).unwrap_or_default();
     let signs = |key: &&Vec<u8>| {
-        key.get(3).is_some_and(|number| ZoneAlgorithm::from_number(*number).is_none())
-            || keys.signature(apex, Rtype::DNSKEY, apex, std::slice::from_ref(key)).is_some()
+        !is_verifiable(key) || keys.signature(apex, Rtype::DNSKEY, apex, slice::from_ref(key)).is_some_and(is_current)
     };
-    let signers = dnskeys.iter().filter(signs).cloned().collect();
-    let goal = Some(Delegation::in_rrset(txt.rrset(apex, Rtype::TXT).as_ref()));
-    Some(ZoneCopy { is_clusters, goal, ns: hosts(&ns), ns_ttl: ns.ttl, dnskeys, dnskey_ttl, signers })
+    let signature = |key: &Vec<u8>| response.signature(apex, Rtype::NS, apex, slice::from_ref(key));
+    let zone_signer = dnskeys.iter().find(|key| signature(key).is_some()).cloned();
+    let own_signature = own_signature(&response, zone);
+    // A DS record makes such a server's answers bogus.
+    let is_expired = own_signature.or_else(|| signature(zone_signer.as_ref()?)).is_some_and(|it| !is_current(it));
+    let with_addresses = async |host: Name| {
+        let types = ADDRESS_TYPES.into_iter().filter(|_| host.is_within(apex));
+        let found = addresses(join_all(types.map(|rtype| records(&host, rtype))).await);
+        (host, found)
+    };
+    let cdnskey = cdnskey.map(|keys| keys.rdatas().iter().map(|key| ds_of(apex, key)).collect());
+    let copy = ZoneCopy {
+        is_clusters: own_signature.is_some(),
+        goal,
+        ns: join_all(hosts(&ns).into_iter().take(MAX_OBSERVED_SERVERS).map(with_addresses)).await.into_iter().collect(),
+        ns_ttl: ns.ttl,
+        signers: dnskeys.iter().filter(signs).cloned().collect(),
+        zone_signer,
+        requested_ds: cds.map(|it| it.rdatas().to_vec()).into_iter().chain(cdnskey).collect(),
+        dnskeys,
+        dnskey_ttl,
+    };
+    Some((copy, is_expired))
+}
+
+/// Whether this program implements the key's algorithm.
+pub(super) fn is_verifiable(key: &[u8]) -> bool {
+    key.get(3).is_none_or(|number| ZoneAlgorithm::from_number(*number).is_some())
 }
 
 fn own_signature(response: &Response, zone: &Zone) -> Option<Validity> {

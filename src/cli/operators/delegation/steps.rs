@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::caches::Caches;
+use super::chain::{lists, refers};
 use super::observe::{Observation, Obstacle, Server, ZoneCopy, foreign};
 use super::{Zone, hosts};
+use crate::limits::ASSUMED_DS_TTL;
 use torrens_client::internal::{Delegation, needs_parent};
 use torrens_core::time::Timestamp;
-use torrens_registry::signing::keyring::parent::ds_of;
 use torrens_registry::signing::keyring::report::{KeyReport, RecordState, Role};
 use torrens_registry::signing::keyring::{CdsPolicy, Trust};
 use torrens_zone::name::Name;
@@ -21,10 +22,8 @@ type Progress = Result<(), Step>;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::cli::operators) enum Step {
     Unknown(Obstacle),
-    /// The parent delegates to this server, but has no DS record for its keys.
-    Bogus(Name),
-    /// This delegated server's NS records name a server of the cluster, for whose keys the parent has no DS record.
-    EarlyNs(Name),
+    /// The guide's fault must be repaired first.
+    Repair,
     /// No delegated server answers, so the previous provider's keys are unknown.
     ProviderSilent,
     /// This server must serve the zone.
@@ -37,6 +36,8 @@ pub(in crate::cli::operators) enum Step {
     Undelegate(Name),
     /// This server must publish these keys of the cluster.
     ShareKeys(Name, Keys),
+    /// This server must stop asking the parent for other DS records.
+    WithdrawCds(Name),
     AddForeignKeys(Keys),
     RemoveForeignKeys(Vec<u16>),
     /// The parent must list exactly these keys.
@@ -82,22 +83,30 @@ fn is_active_foreign(key: &KeyReport) -> bool {
 
 impl Situation<'_> {
     pub fn next(&self) -> Step {
-        let last = self.check_chain().and_then(|()| match &self.zone.goal {
+        if self.caches.has_left && !self.seen.involves_cluster(self.zone) {
+            return Step::Left;
+        }
+        if let [one, other, ..] = &self.seen.parents[..] {
+            return Step::Unknown(Obstacle::ParentDiffers(one.host.clone(), other.host.clone()));
+        }
+        let last = match &self.zone.goal {
             Delegation::Leaving { to, is_unsigned } => self.leave(to, *is_unsigned).map(|()| Step::Left),
             _ => self.arrive().map(|()| Step::Done),
-        });
+        };
         last.unwrap_or_else(|step| step)
     }
 
     /// Whether resolvers query only the wanted servers, and those have the cluster's zone.
     pub fn is_settled(&self) -> bool {
         self.zone.goal == Delegation::Public
-            && self.seen.parent.referral == self.seen.wanted
+            && matches!(&self.seen.parents[..], [parent] if parent.referral == self.seen.wanted)
             && self.check_targets().and(self.await_arrival()).is_ok()
     }
 
     fn arrive(&self) -> Progress {
-        let (Observation { parent, wanted, delegated, targets }, keys) = (self.seen, &self.zone.keys);
+        let Observation { wanted, delegated, targets, .. } = self.seen;
+        let parent = self.seen.parent();
+        let keys = &self.zone.keys;
         let previous = foreign(delegated);
         if !previous.is_empty() {
             self.prepare_switch(&previous)?;
@@ -130,20 +139,22 @@ impl Situation<'_> {
 
     /// Once the zone is secure, a secondary that is down must not hold up a rollover.
     fn check_targets(&self) -> Progress {
-        let is_secure = self.lists_only_cluster() && self.seen.parent.referral == self.seen.wanted;
+        let is_secure = self.lists_only_cluster() && self.seen.parent().referral == self.seen.wanted;
         require_of_all(if is_secure { &[] } else { &self.seen.targets }, |copy| copy.is_clusters, Step::Serve)
     }
 
     fn await_arrival(&self) -> Progress {
         let (referral, keys) = (&self.caches.referral, &self.zone.keys);
-        let is_unsigned = self.seen.parent.ds.is_empty();
+        let is_unsigned = self.seen.parent().ds.is_empty();
         let adds_ds = is_unsigned && keys.policy.trust != Trust::Anchor && keys.cds != CdsPolicy::Delete;
         let is_routine =
             !adds_ds && (is_unsigned || self.lists_only_cluster()) && !keys.keys.iter().any(is_active_foreign);
         if self.caches.is_new || is_routine && !referral.has_changed {
             return Ok(());
         }
-        let records_expire = referral.settled.later_by(self.zone.max_ttl.into());
+        // A user who has not seen the previous provider does not know its TTLs.
+        let unseen = if referral.has_changed { 0 } else { ASSUMED_DS_TTL };
+        let records_expire = referral.settled.later_by(self.zone.max_ttl.max(unseen).into());
         let until = if adds_ds {
             // A validator behind a cache would reject the previous provider's unsigned answers.
             records_expire
@@ -159,7 +170,7 @@ impl Situation<'_> {
     /// Makes the parent list the cluster's keys alone.
     fn secure(&self) -> Progress {
         let keys = &self.zone.keys;
-        if keys.policy.trust == Trust::Anchor && self.seen.parent.ds.is_empty() {
+        if keys.policy.trust == Trust::Anchor && self.seen.parent().ds.is_empty() {
             return Ok(());
         }
         require(!keys.lists_compromised_key(), Step::AwaitKeys)?;
@@ -170,16 +181,21 @@ impl Situation<'_> {
     }
 
     fn leave(&self, to: &BTreeSet<Name>, is_unsigned: bool) -> Progress {
-        let Observation { parent, wanted, targets, .. } = self.seen;
+        let Observation { wanted, delegated, targets, .. } = self.seen;
+        let parent = self.seen.parent();
+        // Later changes of the NS or DS records are the next provider's business.
+        if hosts(&self.zone.ns) == *to && !foreign(delegated).is_empty() && !self.seen.involves_cluster(self.zone) {
+            return self.await_departure();
+        }
         let is_current = |copy: &ZoneCopy| copy.goal.as_ref() == Some(&self.zone.goal);
         let is_delegated = parent.referral == *wanted;
         if !is_delegated && targets.iter().any(|it| parent.referral.contains_key(&it.host)) {
             // That server would publish the zone's NS records as soon as it copies them.
-            let is_safe = !self.leads_to_unlisted_cluster(&hosts(&self.zone.ns));
-            require(is_safe, Step::SetNs(parent.referral.keys().cloned().collect()))?;
+            require(!self.leads_to_unlisted_cluster(), Step::SetNs(parent.referral.keys().cloned().collect()))?;
         }
         require_of_all(targets, |copy| is_delegated || is_current(copy), Step::Copy)?;
-        require(!is_unsigned || parent.ds.is_empty(), Step::SetDs(Vec::new()))?;
+        let is_listed = self.zone.dnskeys(|key| !key.foreign).iter().any(|key| self.lists(key));
+        require(!is_unsigned || parent.ds.is_empty() || is_delegated && !is_listed, Step::SetDs(Vec::new()))?;
         let is_secondary =
             |it: &&Server| !parent.ds.is_empty() && it.copy.as_ref().is_some_and(|copy| copy.is_clusters);
         for Server { host, .. } in targets.iter().filter(is_secondary) {
@@ -198,21 +214,36 @@ impl Situation<'_> {
             self.prepare_switch(&foreign(targets))?;
         }
         require(hosts(&self.zone.ns) == *to, Step::SetNs(to.clone()))?;
-        require_of_all(targets, |copy| copy.ns == *to, Step::Copy)?;
+        require_of_all(targets, |copy| copy.ns.keys().eq(to), Step::Copy)?;
         require(is_delegated, Step::Delegate)?;
-        // The next provider must publish the cluster's key while caches have its signatures.
-        let signatures = if parent.ds.is_empty() { 0 } else { self.zone.max_ttl.into() };
-        self.wait(Expiry::Referral, self.caches.referral.settled.later_by(signatures))?;
-        self.wait(Expiry::Ds, self.caches.ds.settled)?;
-        let is_listed = self.zone.dnskeys(|key| !key.foreign).iter().any(|key| self.lists(key));
-        require(!is_listed, Step::SetDs(self.listed_signers(&foreign(targets))))?;
+        self.await_departure()?;
+        if is_listed {
+            self.wait(Expiry::Ds, self.caches.ds.settled)?;
+            let theirs = self.listed_signers(&foreign(targets));
+            self.require_no_other_cds(&theirs)?;
+            return Err(Step::SetDs(theirs));
+        }
         require_of_all(targets, |copy| !is_current(copy) && !copy.is_clusters, Step::Detach)
+    }
+
+    /// The next provider must publish the cluster's key while caches have its signatures.
+    fn await_departure(&self) -> Progress {
+        let is_signed = !self.seen.parent().ds.is_empty();
+        let signatures = if is_signed { self.zone.max_ttl.into() } else { 0 };
+        self.wait(Expiry::Referral, self.caches.referral.settled.later_by(signatures))?;
+        // A DS record that this user has never seen is assumed to last long, but no later step depends on it.
+        if self.caches.ds.has_changed { self.wait(Expiry::Ds, self.caches.ds.settled) } else { Ok(()) }
     }
 
     /// Makes it safe for a resolver to combine answers of the cluster and of the `others`.
     fn prepare_switch(&self, others: &[(&Name, &ZoneCopy)]) -> Progress {
         let (zone, keys) = (self.zone, &self.zone.keys);
-        if self.seen.parent.ds.is_empty() {
+        if self.seen.parent().ds.is_empty() {
+            // A parent can add DS records by itself, unless their algorithm is 0 (RFC 8078).
+            for Server { host, copy, .. } in &self.seen.delegated {
+                let mut requested = copy.iter().flat_map(|copy| &copy.requested_ds).flatten();
+                require(requested.all(|ds| ds.get(2) == Some(&0)), Step::WithdrawCds(host.clone()))?;
+            }
             return self.wait(Expiry::Ds, self.caches.ds.settled);
         }
         let own = zone.dnskeys(|key| !key.foreign);
@@ -241,46 +272,45 @@ impl Situation<'_> {
         self.wait(Expiry::Ds, self.caches.ds.settled)
     }
 
-    fn check_chain(&self) -> Progress {
-        // A faulty member can replay the cluster's DNSKEY RRset, and must not pass for another provider with it.
-        let own = self.zone.dnskeys(|key| !key.foreign);
-        for Server { host, copy } in self.seen.delegated.iter().filter(|_| !self.seen.parent.ds.is_empty()) {
-            // A member that is down has an empty copy.
-            let Some(copy) = copy.as_ref().filter(|copy| !copy.ns.is_empty()) else { continue };
-            let is_valid = copy.signers.iter().any(|key| self.lists(key) && (copy.is_clusters || !own.contains(key)));
-            require(is_valid, Step::Bogus(host.clone()))?;
-            require(copy.is_clusters || !self.leads_to_unlisted_cluster(&copy.ns), Step::EarlyNs(host.clone()))?;
-        }
-        Ok(())
-    }
-
-    /// Whether a resolver that prefers these NS records to the parent's (RFC 2181 §5.4.1) reaches the cluster's zone,
-    /// although the parent has DS records only for other keys.
-    fn leads_to_unlisted_cluster(&self, ns: &BTreeSet<Name>) -> bool {
-        let Observation { parent, targets, .. } = self.seen;
+    /// Whether the zone's own NS records would lead from a copy of it to the cluster, although the parent has DS records
+    /// only for other keys.
+    fn leads_to_unlisted_cluster(&self) -> bool {
+        let parent = self.seen.parent();
         let is_secondary = |host: &Name| {
-            targets.iter().any(|it| it.host == *host && it.copy.as_ref().is_some_and(|it| it.is_clusters))
+            self.seen.targets.iter().any(|it| it.host == *host && it.copy.as_ref().is_some_and(|it| it.is_clusters))
         };
-        // A delegated host is checked itself. It may still be the provider's server, at another address.
         let is_clusters = |host: &Name| {
             !parent.referral.contains_key(host) && (self.zone.member_hosts.contains(host) || is_secondary(host))
         };
         !parent.ds.is_empty()
-            && ns.iter().any(is_clusters)
+            && hosts(&self.zone.ns).iter().any(is_clusters)
             && !self.zone.dnskeys(|key| !key.foreign).iter().any(|key| self.lists(key))
+    }
+
+    /// A parent that polls another provider's CDS or CDNSKEY records would replace the DS records of `keys`.
+    fn require_no_other_cds(&self, keys: &Keys) -> Progress {
+        for (host, copy) in [foreign(&self.seen.delegated), foreign(&self.seen.targets)].concat() {
+            let agrees = |records: &Keys| {
+                keys.iter().all(|key| lists(&self.zone.name, records, key))
+                    && records.iter().all(|ds| keys.iter().any(|key| self.refers(ds, key)))
+            };
+            require(copy.requested_ds.iter().all(agrees), Step::WithdrawCds(host.clone()))?;
+        }
+        Ok(())
     }
 
     /// A validator may use only the strongest digest type (RFC 4509 §3), so each type must cover all `keys`.
     fn require_ds(&self, mut keys: Keys) -> Progress {
-        let records = &self.seen.parent.ds;
+        let records = &self.seen.parent().ds;
         let covers = |like: &Vec<u8>, key| records.iter().any(|ds| ds.get(3) == like.get(3) && self.refers(ds, key));
         keys.sort();
         keys.dedup();
+        self.require_no_other_cds(&keys)?;
         let is_exact = records.is_empty() == keys.is_empty()
             && records
                 .iter()
                 .all(|ds| keys.iter().any(|key| self.refers(ds, key)) && keys.iter().all(|key| covers(ds, key)));
-        for Server { host, copy } in self.seen.delegated.iter().filter(|_| !is_exact && !keys.is_empty()) {
+        for Server { host, copy, .. } in self.seen.reachable.iter().filter(|_| !is_exact && !keys.is_empty()) {
             let stays_valid = |it: &ZoneCopy| it.ns.is_empty() || it.signers.iter().any(|key| keys.contains(key));
             require(copy.as_ref().is_none_or(stays_valid), Step::Serve(host.clone()))?;
         }
@@ -294,18 +324,16 @@ impl Situation<'_> {
     }
 
     fn lists_only_cluster(&self) -> bool {
-        let (records, own) = (&self.seen.parent.ds, self.zone.dnskeys(|key| !key.foreign));
+        let (records, own) = (&self.seen.parent().ds, self.zone.dnskeys(|key| !key.foreign));
         !records.is_empty() && records.iter().all(|ds| own.iter().any(|key| self.refers(ds, key)))
     }
 
     fn lists(&self, key: &[u8]) -> bool {
-        self.seen.parent.ds.iter().any(|ds| self.refers(ds, key))
+        lists(&self.zone.name, &self.seen.parent().ds, key)
     }
 
-    /// For other digest types than SHA-256, the key tag and the algorithm decide.
     fn refers(&self, ds: &[u8], key: &[u8]) -> bool {
-        let expected = ds_of(&self.zone.name, key);
-        ds == expected || ds.get(..3) == expected.get(..3) && ds.get(3) != expected.get(3)
+        refers(&self.zone.name, ds, key)
     }
 
     fn wait(&self, expiry: Expiry, until: Timestamp) -> Progress {

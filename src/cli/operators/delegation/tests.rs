@@ -1,33 +1,33 @@
-//! The drill `adoption` follows whole moves. These are the situations in which it must not find itself.
+//! Single observations that the model of whole moves does not reach.
 
 use super::caches::Cached;
-use super::observe::{Obstacle, Parent, Referral, Server, ZoneCopy};
-use super::steps::{Expiry, Situation};
+use super::observe::{Parent, Referral, Server, ZoneCopy};
+use super::steps::Expiry;
 use super::*;
+use crate::limits::ASSUMED_DS_TTL;
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_core::time::Timestamp;
 use torrens_registry::signing::keyring::KeyRing;
 use torrens_registry::signing::keyring::parent::ds_of;
 use torrens_registry::signing::keyring::report::Work;
 use torrens_registry::signing::rrsig::dnskey_rdata;
 
-const OWN: u8 = 1;
-const OTHER: u8 = 2;
-const TTL: u32 = 100_000;
+pub(super) const OWN: u8 = 1;
+pub(super) const OTHER: u8 = 2;
+pub(super) const TTL: u32 = 100_000;
 
-fn name(text: &str) -> Name {
+pub(super) fn name(text: &str) -> Name {
     Name::parse(text, None).unwrap()
 }
 
-fn key(seed: u8) -> Vec<u8> {
+pub(super) fn key(seed: u8) -> Vec<u8> {
     dnskey_rdata(&SecretKey::from_seed(&[seed; 32]).public())
 }
 
-fn at(seconds: u32) -> Timestamp {
+pub(super) fn at(seconds: u32) -> Timestamp {
     Timestamp(0).later_by(seconds.into())
 }
 
-fn zone(goal: Delegation) -> Zone {
+pub(super) fn zone(goal: Delegation) -> Zone {
     let mut keys = KeyRing::new(name("zone"), name("zone"), key(OWN)).report(&Work::default());
     keys.policy.propagation_delay = 0;
     let ns = Rrset::new(Rtype::NS, 1, vec![name("member").as_wire().into()]);
@@ -43,23 +43,43 @@ fn zone(goal: Delegation) -> Zone {
 }
 
 /// The first key signs.
-fn server(host: &str, keys: &[u8]) -> Server {
+pub(super) fn server(host: &str, keys: &[u8]) -> Server {
     let dnskeys: Vec<_> = keys.iter().copied().map(key).collect();
-    let (signers, ns) = (dnskeys.iter().take(1).cloned().collect(), [name(host)].into());
-    let copy = ZoneCopy { is_clusters: host == "member", signers, dnskeys, ns, ..ZoneCopy::default() };
-    Server { host: name(host), copy: (host != "silent").then_some(copy) }
+    let signers = dnskeys.iter().take(1).cloned().collect();
+    let ns = [(name(host), [].into())].into();
+    let copy = ZoneCopy {
+        is_clusters: host == "member",
+        zone_signer: dnskeys.first().cloned(),
+        signers,
+        dnskeys,
+        ns,
+        ..ZoneCopy::default()
+    };
+    Server { host: name(host), address: None, via: None, copy: (host != "silent").then_some(copy), is_expired: false }
 }
 
 fn seen(delegated: &[Server], ds: &[u8], targets: &[Server]) -> Observation {
     let referral = |servers: &[Server]| -> Referral { servers.iter().map(|it| (it.host.clone(), [].into())).collect() };
     let ds = ds.iter().map(|seed| ds_of(&name("zone"), &key(*seed))).collect();
-    let parent = Parent { referral: referral(delegated), ns_ttl: TTL, ds, ds_ttl: TTL, hides_referral: false };
-    Observation { parent, wanted: referral(targets), delegated: delegated.into(), targets: targets.into() }
+    let parent = Parent {
+        host: name("parent"),
+        referral: referral(delegated),
+        ns_ttl: TTL,
+        ds,
+        ds_ttl: TTL,
+        hides_referral: false,
+    };
+    Observation {
+        parents: vec![parent],
+        wanted: referral(targets),
+        reachable: delegated.into(),
+        delegated: delegated.into(),
+        targets: targets.into(),
+    }
 }
 
 fn next(zone: &Zone, seen: &Observation, caches: &mut Caches, now: u32) -> Step {
-    caches.observe(zone, seen, at(now));
-    Situation { zone, seen, caches, now: at(now) }.next()
+    Guide::new(zone.clone(), seen.clone(), caches, at(now)).step
 }
 
 #[test]
@@ -67,18 +87,19 @@ fn a_first_look_advises_nothing_that_could_break_the_zone() {
     let (member, silent) = ([server("member", &[OWN])], [server("silent", &[])]);
     let both = [member[0].clone(), silent[0].clone()];
     let other = |keys| [server("other", keys)];
-    let down = [Server { host: name("member"), copy: Some(ZoneCopy { is_clusters: true, ..ZoneCopy::default() }) }];
+    let down = [Server { copy: Some(ZoneCopy { is_clusters: true, ..ZoneCopy::default() }), ..member[0].clone() }];
     for (seen, expected) in [
         (seen(&[], &[], &member), Step::Delegate),
         (seen(&[], &[], &down), Step::Unknown(Obstacle::MembersSilent)),
         (seen(&silent, &[], &member), Step::Wait(Expiry::Ds, at(TTL))),
         (seen(&member, &[OWN], &member), Step::Done),
-        (seen(&member, &[], &member), Step::Wait(Expiry::Referral, at(TTL + 7))),
+        (seen(&member, &[], &member), Step::Wait(Expiry::Referral, at(TTL + ASSUMED_DS_TTL))),
+        (seen(&other(&[OTHER]), &[], &member), Step::Wait(Expiry::Ds, at(ASSUMED_DS_TTL))),
         (seen(&other(&[]), &[], &member), Step::Wait(Expiry::Ds, at(TTL))),
-        (seen(&other(&[]), &[OWN], &member), Step::Bogus(name("other"))),
-        (seen(&member, &[OTHER], &member), Step::Bogus(name("member"))),
-        (seen(&other(&[OWN, 3]), &[OWN], &member), Step::Bogus(name("other"))),
-        (seen(&other(&[3, OTHER, OWN]), &[OTHER], &member), Step::Bogus(name("other"))),
+        (seen(&other(&[]), &[OWN], &member), Step::Repair),
+        (seen(&member, &[OTHER], &member), Step::Repair),
+        (seen(&other(&[OWN, 3]), &[OWN], &member), Step::Repair),
+        (seen(&other(&[3, OTHER, OWN]), &[OTHER], &member), Step::Repair),
         (seen(&other(&[OTHER]), &[OTHER], &member), Step::ShareKeys(name("other"), vec![key(OWN)])),
         (seen(&other(&[OTHER, OWN]), &[OTHER], &member), Step::AddForeignKeys(vec![key(OTHER)])),
         (seen(&silent, &[OTHER, OWN], &member), Step::ProviderSilent),
@@ -117,15 +138,7 @@ fn the_providers_ds_record_stays_while_caches_have_its_keys() {
 }
 
 #[test]
-fn a_provider_must_not_name_members_before_the_parent_lists_the_cluster() {
-    let (public, member) = (zone(Delegation::Public), [server("member", &[OWN])]);
-    let mut early = [server("other", &[OTHER])];
-    early[0].copy.as_mut().unwrap().ns.insert(name("member"));
-    for (ds, is_fault) in [(vec![OTHER], true), (vec![OTHER, OWN], false), (vec![], false)] {
-        let step = next(&public, &seen(&early, &ds, &member), &mut Caches::default(), 0);
-        assert_eq!(step == Step::EarlyNs(name("other")), is_fault, "{step:?}");
-    }
-
+fn a_delegated_provider_copies_no_ns_records_that_lead_to_an_unlisted_cluster() {
     let leaving = zone(Delegation::Leaving { to: [name("other"), name("next")].into(), is_unsigned: false });
     let targets = [server("other", &[OTHER]), server("next", &[OTHER])];
     let step = next(&leaving, &seen(&targets[..1], &[OTHER], &targets), &mut Caches::default(), 0);
@@ -145,8 +158,7 @@ fn without_an_observation_only_the_reported_ds_records_count() {
         let mut public = zone(Delegation::Public);
         public.keys.parent_ds = parent_ds;
         assert_eq!(may_be_first_ds(&public.keys), is_first);
-        let step = Step::Unknown(Obstacle::ParentSilent);
-        let unknown = Guide { zone: public, seen: None, step, is_settled: false, is_referral_aged: false };
+        let unknown = Guide::unknown(public, Obstacle::ParentSilent);
         assert_eq!(unknown.defers_to_rollover(), defers);
     }
 }
@@ -165,12 +177,38 @@ fn only_the_operators_can_decide_to_leave_unsigned() {
 #[test]
 fn no_step_invalidates_a_delegated_secondary() {
     let (public, stale, caches) = (zone(Delegation::Public), [server("member", &[OTHER])], &mut Caches::default());
-    let steps = [0, 2 * TTL].map(|now| next(&public, &seen(&stale, &[OTHER], &stale), caches, now));
+    let steps = [0, 3 * TTL].map(|now| next(&public, &seen(&stale, &[OTHER], &stale), caches, now));
     assert_eq!(steps[1], Step::Serve(name("member")));
 
     let leaving = zone(Delegation::Leaving { to: [name("member")].into(), is_unsigned: false });
     let secondary = [server("member", &[OWN])];
     assert_eq!(next(&leaving, &seen(&secondary, &[OWN], &secondary), caches, 0), Step::Undelegate(name("member")));
+}
+
+#[test]
+fn an_address_that_a_server_adds_to_a_delegated_host_is_queried_too() {
+    let referral = |addresses: &[u8]| -> Referral {
+        [(name("ns.zone"), addresses.iter().map(|last| [192, 0, 2, *last].into()).collect())].into()
+    };
+    let mut visited = super::observe::Visited::default();
+    assert_eq!(visited.unvisited(&referral(&[1])), referral(&[1]));
+    assert_eq!(visited.unvisited(&referral(&[1, 2])), referral(&[2]));
+    assert!(visited.unvisited(&referral(&[2])).is_empty());
+}
+
+#[test]
+fn a_finished_exit_stays_finished() {
+    let mut zone = zone(Delegation::Leaving { to: [name("other")].into(), is_unsigned: true });
+    zone.ns = Rrset::new(Rtype::NS, 1, vec![name("other").as_wire().into()]);
+    let other = [server("other", &[OTHER])];
+    let mut caches = Caches::default();
+    next(&zone, &seen(&other, &[], &other), &mut caches, 0);
+    for (delegated, ds) in [(&other[..], &[][..]), (&other, &[OTHER]), (&[server("third", &[3])], &[3]), (&[], &[])] {
+        let guide = Guide::new(zone.clone(), seen(delegated, ds, &other), &mut caches, at(TTL));
+        assert_eq!((guide.step, guide.fault), (Step::Left, None));
+    }
+    let first_look = next(&zone, &seen(&other, &[OTHER], &other), &mut Caches::default(), 0);
+    assert!(matches!(first_look, Step::Wait(..)), "{first_look:?}");
 }
 
 #[test]

@@ -1,15 +1,17 @@
 //! Describes a delegation and its next step. An action starts with who takes it, or with "wait".
 
+use std::fmt;
 use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
+use super::chain::{Fault, Route};
 use super::observe::{Obstacle, Referral, foreign};
 use super::steps::{Expiry, Step};
 use super::{Guide, listed};
 use crate::cli::support::views::agenda::Task;
 use crate::limits::DNSKEY_TTL;
-use torrens_client::internal::{Delegation, Intent, Target};
+use torrens_client::internal::{Delegation, Intent, Problem, Rank, Target};
 use torrens_client::shell::shell_word;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::signing::keyring::parent::ds_of;
@@ -26,18 +28,77 @@ impl Guide {
 
     pub fn summary(&self) -> String {
         let Some(seen) = &self.seen else { return "unknown".into() };
-        if seen.parent.referral.is_empty() {
+        if seen.parent().referral.is_empty() {
             return "not delegated".into();
         }
         let whose = if foreign(&seen.delegated).is_empty() { "" } else { " (another provider)" };
-        let security = if seen.parent.ds.is_empty() { "without" } else { "with" };
-        format!("delegated to {}{whose}, {security} DS records", listed(seen.parent.referral.keys()))
+        let security = if seen.parent().ds.is_empty() { "without" } else { "with" };
+        format!("delegated to {}{whose}, {security} DS records", listed(seen.parent().referral.keys()))
     }
 
     pub fn to_json(&self) -> Value {
-        let parent = self.seen.as_ref().map(|seen| [self.referral(&seen.parent.referral), self.parent_ds()].concat());
+        let parent = self.seen.as_ref().map(|seen| [self.referral(&seen.parent().referral), self.parent_ds()].concat());
         let goal = if self.zone.goal == Delegation::Public { "public" } else { "leaving" };
-        json!({ "zone": self.zone.name, "goal": goal, "parent": parent, "settled": self.is_settled })
+        json!({ "zone": self.zone.name, "goal": goal, "parent": parent, "settled": self.is_settled, "dnskeys": self.keys_for_parent() })
+    }
+
+    /// The DNSKEY records of the DS records that the step asks for. Some registrars take only those.
+    pub fn keys_for_parent(&self) -> Vec<String> {
+        if let Step::SetDs(keys) = &self.step { self.lines(Rtype::DNSKEY, DNSKEY_TTL, keys) } else { Vec::new() }
+    }
+
+    pub fn problem(&self) -> Option<Problem> {
+        let zone = shell_word(&self.name().to_string());
+        let undo = |Route { host, via, .. }: &Route| match via {
+            Some(via) => format!(
+                "restore the zone's previous NS and address records at {}, which lead resolvers to {} {PAGE}",
+                via.to_host(),
+                host.to_host()
+            ),
+            None => format!("undo the last change of the parent's DS or NS records, or repair {}", host.to_host()),
+        };
+        let (state, remedy) = match self.fault.as_ref()? {
+            Fault::Bogus { server, parent } => {
+                let is_ours = server.via.is_none() && foreign(&self.seen.as_ref()?.reachable).is_empty();
+                let other = if is_ours {
+                    format!(". Or add the DS records from `torrens ds {zone}`, and keep the others")
+                } else {
+                    String::new()
+                };
+                let parent = parent.to_host();
+                (
+                    format!("fails validation: no DS record at {parent} matches a valid signature of {server}"),
+                    undo(server) + &other,
+                )
+            }
+            Fault::MissingKey { server, lacking } => (
+                format!("fails validation: {} does not publish the key with which {server} signs", lacking.to_host()),
+                format!("publish that key again. Otherwise, {}", undo(server)),
+            ),
+            Fault::Expired(server) => (
+                format!("fails validation: the signatures of {server} have expired"),
+                at(&server.host, "brings its copy up to date, or stops it"),
+            ),
+            Fault::Lame(parent) => (
+                format!("has no answering server among those to which {} delegates it", parent.to_host()),
+                "repair those servers, or undo the last change of the parent's NS records".into(),
+            ),
+            Fault::Gone(parent) => (
+                format!("is no longer delegated by {}", parent.to_host()),
+                "ask the registrar whether the domain has expired or is on hold, and have the delegation restored"
+                    .into(),
+            ),
+            Fault::Foreign(host) => (
+                format!(
+                    "had moved in, but is now delegated to {}, which does not serve the cluster's records",
+                    host.to_host()
+                ),
+                format!(
+                    "find out who changed the parent's NS records. If the move was intended, declare that the zone is leaving {PAGE}"
+                ),
+            ),
+        };
+        Some(Problem::new(Rank::Fault, None, format!("the zone {} {state}", self.name()), remedy))
     }
 
     /// `is_last` is whether every zone of the cluster has left.
@@ -55,7 +116,7 @@ impl Guide {
             Step::ConfirmDs => (propose("confirm-ds"), self.parent_ds()),
             Step::SetNs(_) => (propose("apex"), Vec::new()),
             Step::Delegate => (None, self.referral(&self.seen.as_ref()?.wanted)),
-            Step::Wait(..) | Step::AwaitKeys | Step::Unknown(Obstacle::ParentDiffers) => {
+            Step::Wait(..) | Step::AwaitKeys | Step::Unknown(Obstacle::ParentDiffers(..)) => {
                 (Some(Intent::Wait), Vec::new())
             }
             _ => (None, Vec::new()),
@@ -66,26 +127,17 @@ impl Guide {
     fn describe(&self, is_last: bool) -> Option<(&'static str, String)> {
         let zone = shell_word(&self.name().to_string());
         let propose = |kind: &str, rest: &str| format!("any operator runs `torrens proposal new {kind} {zone} {rest}`");
-        let at = |host: &Name, action: &str| format!("the operator of {} {action} {PAGE}", host.to_host());
         let unverified = "FILE has these records, which are not authenticated: each approver checks them with";
         Some(match &self.step {
-            Step::Done => return None,
+            Step::Done | Step::Repair => return None,
             Step::Unknown(obstacle) => ("has a delegation that cannot be checked", remedy(obstacle)),
-            Step::Bogus(_) if foreign(&self.seen.as_ref()?.delegated).is_empty() => (
-                "fails validation",
-                format!("the parent's operator undoes its last change, or adds the DS records from `torrens ds {zone}`"),
-            ),
-            Step::Bogus(host) => (
-                "fails validation",
-                format!("undo the last change of the parent's DS or NS records, or repair {}: no DS record matches that server's signatures", host.to_host()),
-            ),
-            Step::EarlyNs(host) => (
-                "fails validation at resolvers that follow its provider's NS records to the cluster, which has no DS record yet",
-                at(host, "restores its own NS records, and copies the zone only after an `apex` proposal has set the same ones"),
-            ),
             Step::ProviderSilent => (
                 "is signed by a provider that does not answer",
                 "check from another network. If that provider is gone for good, the parent's operator removes the DS records".into(),
+            ),
+            Step::Serve(host) if self.seen.as_ref()?.targets.iter().any(|it| it.host == *host && it.address.is_none()) => (
+                "has a name server without an address",
+                at(host, "publishes its A or AAAA record"),
             ),
             Step::Serve(host) => (
                 "has a name server that does not serve the cluster's records",
@@ -102,6 +154,14 @@ impl Guide {
                 format!("{}, and takes {} out of the NS records before leaving. Otherwise, move it unsigned {PAGE}", propose("delegation", "public"), host.to_host()),
             ),
             Step::ShareKeys(host, _) => ("needs the cluster's key at the other provider", at(host, "adds these records, and suspends its key rollovers")),
+            Step::WithdrawCds(host) if self.zone.member_hosts.contains(host) => (
+                "has CDS records that would make its parent secure it again",
+                format!("once the zone has no foreign keys, {}", propose("key-policy", "--cds delete")),
+            ),
+            Step::WithdrawCds(host) => (
+                "has CDS or CDNSKEY records that would make its parent undo the move",
+                at(host, "stops publishing CDS and CDNSKEY records until the move has ended"),
+            ),
             Step::AddForeignKeys(_) => ("needs the other provider's keys", format!("{}. {unverified} that provider", propose("add-foreign-key", "FILE"))),
             Step::RemoveForeignKeys(tags) => {
                 let tags: Vec<_> = tags.iter().map(u16::to_string).collect();
@@ -154,7 +214,7 @@ impl Guide {
     }
 
     fn parent_ds(&self) -> Vec<String> {
-        self.seen.iter().flat_map(|seen| self.lines(Rtype::DS, seen.parent.ds_ttl, &seen.parent.ds)).collect()
+        self.seen.iter().flat_map(|seen| self.lines(Rtype::DS, seen.parent().ds_ttl, &seen.parent().ds)).collect()
     }
 
     fn referral(&self, referral: &Referral) -> Vec<String> {
@@ -167,11 +227,24 @@ impl Guide {
     }
 }
 
+impl fmt::Display for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.host.to_host())?;
+        self.address.iter().try_for_each(|address| write!(f, " ({address})"))
+    }
+}
+
+fn at(host: &Name, action: &str) -> String {
+    format!("the operator of {} {action} {PAGE}", host.to_host())
+}
+
 fn remedy(obstacle: &Obstacle) -> String {
     match obstacle {
         Obstacle::NoParent => "check the resolver in /etc/resolv.conf, which finds no parent zone".into(),
         Obstacle::ParentSilent => "check from another network: too few of the parent's servers answer".into(),
-        Obstacle::ParentDiffers => "wait for the parent's servers to agree".into(),
+        Obstacle::ParentDiffers(one, other) => {
+            format!("wait for the parent's servers to agree: {} and {} differ", one.to_host(), other.to_host())
+        }
         Obstacle::SharedServer => {
             format!("move the zone's copy off the parent's servers, on which it hides the delegation {PAGE}")
         }

@@ -2,17 +2,17 @@
 
 use super::sections::Section;
 use crate::cli::operators::delegation::{Guide, Step, further_servers};
-use crate::cli::support::views::agenda::{Agenda, Task};
+use crate::cli::support::views::agenda::Agenda;
 use torrens_client::Client;
 use torrens_client::health::Check;
-use torrens_client::internal::{Intent, Problem, Procedures, Rank};
+use torrens_client::internal::{Intent, Procedures};
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::directory::rules::WITH_FURTHER_SERVERS;
 
 /// Removes other advice on the same DS records, which assumes that only the cluster serves the zone.
 pub(super) fn take_over(guides: &[Guide], checks: &mut Vec<Check>, procedures: Option<&mut Procedures>) {
-    let observed = || guides.iter().filter(|guide| !matches!(guide.step, Step::Unknown(_))).map(Guide::name);
+    let observed = || guides.iter().filter(|guide| guide.has_verdict()).map(Guide::name);
     checks.retain(|check| observed().all(|zone| check.subject.ds_of() != Some(zone)));
     if let Some(procedures) = procedures {
         for guide in guides.iter().filter(|guide| !guide.defers_to_rollover()) {
@@ -38,10 +38,14 @@ pub(super) fn section(
     let (mut text, mut troubles) = (String::new(), Vec::new());
     for guide in guides {
         text += &format!("  {}: {}\n", guide.name(), guide.summary());
+        if let keys @ [_, ..] = &guide.keys_for_parent()[..] {
+            text += &format!(
+                "    If the registrar takes keys instead of DS records, give it these:\n    {}\n",
+                keys.join("\n    ")
+            );
+        }
+        troubles.extend(guide.problem());
         match guide.task(have_all_left) {
-            Some(Task { what, action, .. }) if matches!(guide.step, Step::Bogus(_) | Step::EarlyNs(_)) => {
-                troubles.push(Problem::new(Rank::Fault, None, what, action));
-            }
             Some(task) if task.intent == Some(Intent::Wait) => agenda.others.push(task),
             task => agenda.tasks.extend(task),
         }

@@ -243,8 +243,8 @@ impl Diagnosis<'_> {
             let rank = if self.cluster.committee.is_quorum(self.linked_to(id)) { Rank::Fault } else { Rank::Replica };
             for (error, others) in by_error {
                 let error = error.map_or_else(String::new, |error| format!(": {error}"));
-                let remedy = "both ends are running; check the peer address, and allow the peer port through the \
-                              firewall in both directions";
+                let remedy = "both ends are running; if this lasts for more than a few seconds, check the peer address, \
+                              and allow the peer port through the firewall in both directions";
                 let what = format!("has no link to {}{error}", listed(others));
                 self.found.push(Problem { unlinked: others, ..Problem::new(rank, Some(id), what, remedy) });
             }

@@ -340,6 +340,7 @@ impl Survey {
                 "parent-wait" => {
                     Subject { goal: finding.zone.clone().map(Goal::ZoneKey), ds_of: finding.zone.clone(), ..subject }
                 }
+                "parent-other" => Subject { ds_of: finding.zone.clone(), ..subject },
                 "parent-ds" if finding.failed => Subject { ds_of: finding.zone.clone(), ..subject },
                 _ => subject,
             };

@@ -3,6 +3,7 @@
 //! Clients compare the text of several replicas, so a finding about the cluster must not contain the current time.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use prometheus_client::registry::Registry;
 
@@ -10,15 +11,18 @@ use super::backpressure;
 use crate::limits::{INTRODUCTION_LEAD_S, PARENT_PATIENCE_S};
 use crate::node::api::Api;
 use crate::node::process::clock;
+use torrens_client::internal::Delegation;
 use torrens_client::report::health::Finding;
 use torrens_core::metrics::Gauges;
 use torrens_core::time::Timestamp;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::crl::Serial;
+use torrens_registry::internal::member_names::host_of;
 use torrens_registry::signing::keyring::{DelegationFault, KeyRing, Trust};
 use torrens_registry::signing::keys::KeyStatus;
 use torrens_runtime::internal::RetainedLog;
 use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 impl Api {
     pub(crate) fn findings(&self) -> Vec<Finding> {
@@ -122,6 +126,11 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
             let detail = format!("may still list the compromised key {tag}, whose holder can forge the zone");
             return Some(proposing("confirm-ds", Finding::new("parent-ds", ds, detail, or_confirm)));
         }
+        Some(_) if is_served_elsewhere(snapshot, zone) => {
+            let detail = "matches none of the zone's keys, as expected while another provider serves it";
+            let remedy = "change nothing at the parent unless `torrens status` asks; see docs/operators/adoption.md";
+            return Some(Finding::new("parent-other", ds, detail, remedy));
+        }
         Some(_) => {
             let detail = "matches none of the zone's keys: validating resolvers reject the zone";
             return failed(Finding::new("parent-ds", ds, detail, publish));
@@ -143,6 +152,32 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
     let since = ring.waits_for_parent().filter(|since| since.later_by(PARENT_PATIENCE_S) < now)?;
     let detail = format!("has been due for a change since {since}");
     Some(proposing("confirm-ds", Finding::new("parent-wait", ds, detail, or_confirm)))
+}
+
+/// Whether the zone's NS records name no member, by host name or by address. A move changes those records only while
+/// the parent lists the cluster's key, or no key at all.
+fn is_served_elsewhere(snapshot: &Snapshot, zone: &Name) -> bool {
+    let members = &snapshot.configuration().members;
+    let hosts = Vec::from_iter(members.iter().filter_map(|member| host_of(member.http.as_deref()?)));
+    let rdatas = |name: &Name, types: &[Rtype]| {
+        let rrsets = snapshot.directory.rrsets_at(zone, name).into_iter().filter(|it| types.contains(&it.rtype));
+        Vec::from_iter(rrsets.flat_map(|rrset| rrset.rdatas().to_vec()))
+    };
+    let addresses = Vec::from_iter(members.iter().filter_map(|member| member.service).map(|it| match it.ip() {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    }));
+    let is_member = |host: &Name| {
+        hosts.contains(host)
+            || host.is_within(zone) && rdatas(host, &[Rtype::A, Rtype::AAAA]).iter().any(|it| addresses.contains(it))
+    };
+    let servers = Vec::from_iter(rdatas(zone, &[Rtype::NS]).iter().filter_map(|rdata| Name::from_wire(rdata).ok()));
+    let txt = snapshot.directory.rrsets_at(zone, zone).into_iter().find(|rrset| rrset.rtype == Rtype::TXT);
+    // `torrens status` checks only declared zones, so the others depend on the alert.
+    Delegation::in_rrset(txt.as_ref()) != Delegation::Private
+        && !hosts.is_empty()
+        && !servers.is_empty()
+        && !servers.iter().any(is_member)
 }
 
 fn impersonation() -> Finding {
