@@ -9,6 +9,7 @@ mod lints;
 mod nsec3;
 mod portable_records;
 mod previous_servers;
+mod providers;
 mod rollover;
 mod root_zone;
 mod secondaries;

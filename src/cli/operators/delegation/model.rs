@@ -155,7 +155,7 @@ impl World {
                 self.provider.follows = true;
             }
             Step::ShareKeys(..) => self.provider.has_cluster_key = true,
-            Step::WithdrawCds(_) => self.provider.has_cds = false,
+            Step::WithdrawCds(..) => self.provider.has_cds = false,
             Step::AddForeignKeys(_) => self.cluster_has_other_key = true,
             Step::RemoveForeignKeys(_) => self.cluster_has_other_key = false,
             Step::SetDs(keys) => {

@@ -36,8 +36,8 @@ pub(in crate::cli::operators) enum Step {
     Undelegate(Name),
     /// This server must publish these keys of the cluster.
     ShareKeys(Name, Keys),
-    /// This server must stop asking the parent for other DS records.
-    WithdrawCds(Name),
+    /// This server must ask the parent for no DS records, or for those of exactly these keys.
+    WithdrawCds(Name, Keys),
     AddForeignKeys(Keys),
     RemoveForeignKeys(Vec<u16>),
     /// The parent must list exactly these keys.
@@ -242,7 +242,7 @@ impl Situation<'_> {
             // A parent can add DS records by itself, unless their algorithm is 0 (RFC 8078).
             for Server { host, copy, .. } in &self.seen.delegated {
                 let mut requested = copy.iter().flat_map(|copy| &copy.requested_ds).flatten();
-                require(requested.all(|ds| ds.get(2) == Some(&0)), Step::WithdrawCds(host.clone()))?;
+                require(requested.all(|ds| ds.get(2) == Some(&0)), Step::WithdrawCds(host.clone(), Vec::new()))?;
             }
             return self.wait(Expiry::Ds, self.caches.ds.settled);
         }
@@ -294,7 +294,7 @@ impl Situation<'_> {
                 keys.iter().all(|key| lists(&self.zone.name, records, key))
                     && records.iter().all(|ds| keys.iter().any(|key| self.refers(ds, key)))
             };
-            require(copy.requested_ds.iter().all(agrees), Step::WithdrawCds(host.clone()))?;
+            require(copy.requested_ds.iter().all(agrees), Step::WithdrawCds(host.clone(), keys.clone()))?;
         }
         Ok(())
     }

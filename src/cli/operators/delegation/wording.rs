@@ -105,13 +105,16 @@ impl Guide {
     pub fn task(&self, is_last: bool) -> Option<Task> {
         let (state, action) = self.describe(is_last)?;
         let propose = |kind| Some(Intent::propose_for(kind, Target::Zone(self.name().clone())));
+        let digests = |rtype, keys: &[Vec<u8>]| {
+            self.lines(rtype, DNSKEY_TTL, &Vec::from_iter(keys.iter().map(|key| ds_of(self.name(), key))))
+        };
         let (intent, records) = match &self.step {
             Step::ShareKeys(_, keys) => (None, self.lines(Rtype::DNSKEY, DNSKEY_TTL, keys)),
             Step::AddForeignKeys(keys) => (propose("add-foreign-key"), self.lines(Rtype::DNSKEY, DNSKEY_TTL, keys)),
             Step::RemoveForeignKeys(_) => (propose("remove-foreign-key"), Vec::new()),
-            Step::SetDs(keys) => {
-                let records: Vec<_> = keys.iter().map(|key| ds_of(self.name(), key)).collect();
-                (None, self.lines(Rtype::DS, DNSKEY_TTL, &records))
+            Step::SetDs(keys) => (None, digests(Rtype::DS, keys)),
+            Step::WithdrawCds(_, keys) => {
+                (None, [digests(Rtype::CDS, keys), self.lines(Rtype::CDNSKEY, DNSKEY_TTL, keys)].concat())
             }
             Step::ConfirmDs => (propose("confirm-ds"), self.parent_ds()),
             Step::SetNs(_) => (propose("apex"), Vec::new()),
@@ -154,14 +157,15 @@ impl Guide {
                 format!("{}, and takes {} out of the NS records before leaving. Otherwise, move it unsigned {PAGE}", propose("delegation", "public"), host.to_host()),
             ),
             Step::ShareKeys(host, _) => ("needs the cluster's key at the other provider", at(host, "adds these records, and suspends its key rollovers")),
-            Step::WithdrawCds(host) if self.zone.member_hosts.contains(host) => (
+            Step::WithdrawCds(host, _) if self.zone.member_hosts.contains(host) => (
                 "has CDS records that would make its parent secure it again",
                 format!("once the zone has no foreign keys, {}", propose("key-policy", "--cds delete")),
             ),
-            Step::WithdrawCds(host) => (
-                "has CDS or CDNSKEY records that would make its parent undo the move",
-                at(host, "stops publishing CDS and CDNSKEY records until the move has ended"),
-            ),
+            Step::WithdrawCds(host, keys) => {
+                let instead = if keys.is_empty() { "" } else { ", or publishes exactly these" };
+                let action = format!("stops publishing CDS and CDNSKEY records until the move has ended{instead}");
+                ("has CDS or CDNSKEY records that would make its parent undo the move", at(host, &action))
+            }
             Step::AddForeignKeys(_) => ("needs the other provider's keys", format!("{}. {unverified} that provider", propose("add-foreign-key", "FILE"))),
             Step::RemoveForeignKeys(tags) => {
                 let tags: Vec<_> = tags.iter().map(u16::to_string).collect();
