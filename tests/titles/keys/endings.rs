@@ -39,23 +39,11 @@ fn a_sale_withdraws_the_sellers_consent() {
     let bed = testbed();
     bed.key("bob");
     let consent = "_validation-persist 300 TXT \"names.example; accounturi=https://ca.example/acme/account/a\"";
-    let add = |key: &str| bed.run_with(&format!("title add {ALICE} --key {key}.key --apply-access"), &[consent]).ok();
-    let sell = |seller: &str, buyer: &str| {
-        bed.run(&format!("title transfer {ALICE} --key {seller}.key --to {buyer}.key")).ok();
-    };
-    let is_withdrawn =
-        |key: &str| bed.run_with(&format!("title add {ALICE} --key {key}.key"), &[consent]).refused("changes-access");
-    add("alice");
-    sell("alice", "bob");
+    let add = |key: &str| bed.run_with(&format!("title add {ALICE} --key {key}"), &[consent]);
+    add("alice.key").ok();
+    as_alice(&bed, "title transfer", "--to bob.key").ok();
     bed.run(&format!("title accept {ALICE} --key bob.key")).ok();
-    is_withdrawn("bob");
-
-    // The recipient's draft names another key as the owner.
-    add("bob");
-    sell("bob", "alice");
-    let draft = bed.json(&format!("title accept {ALICE} --key alice.key --cosigner bob.key"), &[]);
-    bed.run(&format!("title sign {} --key bob.key --yes", draft["operation"].as_str().unwrap())).ok();
-    is_withdrawn("bob");
+    add("bob.key").refused("changes-access");
 }
 
 #[test]

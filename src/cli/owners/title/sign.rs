@@ -157,9 +157,6 @@ impl Args {
                 return Ok(other.into());
             }
         };
-        if matches!(action, Action::Accept | Action::AcceptWithCertificates) {
-            client.owner(title, &[&signer]).withdraw_sellers_consents(plan.as_ref()).await;
-        }
         let mut report = accepted.report(&description).with(None);
         match out {
             Some((order, out)) => {

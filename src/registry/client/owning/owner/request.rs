@@ -127,7 +127,11 @@ impl<'a> Request<'a> {
         let Some(prediction) = &self.prediction else { return self.change.clone() };
         let change = Box::pin(prediction.observe(self.owner.client, confirmed)).await;
         if self.is_acceptance() {
-            Box::pin(Owner { claim: None, ..self.owner.clone() }.withdraw_sellers_consents(Some(prediction))).await;
+            if prediction.failure.is_some() {
+                tracing::warn!("the seller's ACME consents could not be read, so they are not listed as withdrawn");
+            }
+            let buyer = Owner { claim: None, ..self.owner.clone() };
+            Box::pin(buyer.list_as_withdrawn(prediction.before.consents())).await;
         }
         change
     }
@@ -223,15 +227,6 @@ fn basis<'t>(copied: &'t AccessList, title: &'t TitleReport) -> Result<&'t Title
 }
 
 impl Owner<'_> {
-    /// Unstable: lists the consents that this owner's acceptance has deleted as withdrawn.
-    #[doc(hidden)]
-    pub async fn withdraw_sellers_consents(&self, acceptance: Option<&Prediction>) {
-        if acceptance.is_none_or(|it| it.failure.is_some()) {
-            tracing::warn!("the seller's ACME consents could not be read, so they are not listed as withdrawn");
-        }
-        self.list_as_withdrawn(acceptance.map(|it| it.before.consents()).unwrap_or_default()).await;
-    }
-
     /// Unstable: has replicas list grants that an operation has just deleted. That operation stands, so a failure is
     /// only a warning.
     #[doc(hidden)]
