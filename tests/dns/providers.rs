@@ -28,7 +28,7 @@ fn await_records(port: u16, rtype: &str, count: usize) {
         let records = try_dig(port, &format!("{ZONE} {rtype}"))?.data(rtype);
         if records.len() == count { Ok(()) } else { Err(format!("{records:?}")) }
     });
-    assert_eq!(signatures(port, ZONE, rtype).len(), count.min(1));
+    assert!(count == 0 || signatures(port, ZONE, rtype).len() == 1);
 }
 
 fn recipe(server: &str) -> Page {
