@@ -19,9 +19,8 @@ if [ ! -x "$cache/torrens" ]; then
   git archive HEAD | tar -x -C "$work"
   mkdir -p "$work/old" "$work/target/debug"
   git archive e43a5b6 | tar -x -C "$work/old"
-  if [ -d "$target/debug/deps" ]; then
-    tar -c -C "$target/debug" --format=posix --exclude='torrens*' --exclude='libtorrens*' --exclude='deps/main-*' \
-      .fingerprint build deps | tar -x -C "$work/target/debug"
+  if [ -d "$target/debug/build" ]; then
+    tar -c -C "$target/debug" --format=posix --exclude='torrens*' build | tar -x -C "$work/target/debug"
   fi
   cd "$work"
   sed -i 's/^members = \[/&"old", /' Cargo.toml

@@ -30,10 +30,9 @@ if [ ! -x "$binary" ]; then
   mv "$source/manifest" "$source/Cargo.toml"
 
   # Start from a copy of the compiled dependencies. In a shared directory, cargo would overwrite the current binary.
-  if [ ! -d "$build" ] && [ -d "$target/debug/deps" ]; then
+  if [ ! -d "$build" ] && [ -d "$target/debug/build" ]; then
     mkdir -p "$build/debug"
-    tar -c -C "$target/debug" --format=posix --exclude='torrens*' --exclude='libtorrens*' --exclude='deps/main-*' \
-      .fingerprint build deps | tar -x -C "$build/debug"
+    tar -c -C "$target/debug" --format=posix --exclude='torrens*' build | tar -x -C "$build/debug"
   fi
 
   # Selecting a test enables the features of the dev-dependencies, with which the copied crates were compiled.

@@ -32,6 +32,7 @@ class Build:
         # A build script may have its own copy of a library, with fewer features. Clippy compiles only that copy.
         artifacts.sort(key=lambda it: (it["filenames"][0].endswith(".rmeta"), len(it["features"])))
         self.libraries = {it["package_id"]: it for it in artifacts if it["target"]["kind"] in (["lib"], ["proc-macro"])}
+        self.folders = sorted({Path(file).parent for it in artifacts for file in it["filenames"]})
         metadata = json.loads(cargo("metadata --format-version=1 --filter-platform=host-tuple"))
         self.dependencies = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
         members = set(metadata["workspace_members"]) & set(self.libraries)
@@ -50,10 +51,9 @@ class Build:
         if itself:
             crates[package.replace("-", "_")] = own
         files = {name: self.libraries[it]["filenames"][0] for name, it in crates.items() if it in self.libraries}
-        folder = next(
-            Path(it["filenames"][0]).parent for it in self.libraries.values() if "/deps/" in it["filenames"][0]
-        )
-        return [f"-Ldependency={folder}", *(f"--extern={name}={file}" for name, file in files.items())]
+        # Cargo gives each compiled crate a folder of its own.
+        folders = (f"-Ldependency={folder}" for folder in self.folders)
+        return [*folders, *(f"--extern={name}={file}" for name, file in files.items())]
 
 
 @contextlib.contextmanager
