@@ -5,7 +5,7 @@ import os
 import shutil
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from drills.adoption import traffic
@@ -74,6 +74,23 @@ def allow_transfers(host: Host, servers: Sequence[Server]) -> None:
     await_ready(host)
 
 
+def check_that_nobody_is_paged(world: World, registry: Registry) -> None:
+    """The replicas observe the parent for a while, and see only the provider's DS record."""
+    table = f'\n[[parent]]\nzone = "{ZONE}."\nservers = ["{registry.address}:53"]\ncheck_interval = 1\n'
+
+    def restart_with(change: Callable[[str], str]) -> None:
+        for member in world.members:
+            file = member.host.path(f"{DIRECTORY}/replica.toml")
+            file.write_text(change(file.read_text()))
+            member.run(f"systemctl restart {REPLICA}")
+            await_ready(member.host)
+
+    restart_with(lambda settings: settings + table)
+    finding = f'torrens_findings{{kind="parent-other",zone="{ZONE}.",result="warning"}} 1'
+    eventually(lambda: contains(world.members[0].host.get("/metrics")[1], finding))
+    restart_with(lambda settings: settings.replace(table, ""))
+
+
 def add_secondary(world: World, secondary: Secondary) -> None:
     first = world.members[0]
     secondary.start([member.host.address for member in world.members])
@@ -103,6 +120,8 @@ def run(lab: Lab, is_signed: bool) -> None:
     check_questions(first, 15 if is_signed else 13)
     for member in world.members:
         allow_transfers(member.host, [old, new, secondary])
+    if is_signed:
+        check_that_nobody_is_paged(world, registry)
     old.follow(first.address)
     operators = Operators(world, registry, lookups, traffic.edits(world, [old, new]))
     print("moved in:", operators.follow_status(old))

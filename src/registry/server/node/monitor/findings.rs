@@ -17,6 +17,7 @@ use torrens_core::metrics::Gauges;
 use torrens_core::time::Timestamp;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::crl::Serial;
+use torrens_registry::governance::Member;
 use torrens_registry::internal::member_names::host_of;
 use torrens_registry::signing::keyring::{DelegationFault, KeyRing, Trust};
 use torrens_registry::signing::keys::KeyStatus;
@@ -158,15 +159,21 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
 /// the parent lists the cluster's key, or no key at all.
 fn is_served_elsewhere(snapshot: &Snapshot, zone: &Name) -> bool {
     let members = &snapshot.configuration().members;
-    let hosts = Vec::from_iter(members.iter().filter_map(|member| host_of(member.http.as_deref()?)));
+    // The configuration lacks the founders' first addresses.
+    let founder = |member: &Member| snapshot.directory.member_hosts().founders.get(member.founding_seat()?.index());
+    let hosts =
+        Vec::from_iter(members.iter().filter_map(|it| host_of(it.http.as_ref().or(founder(it).map(|it| &it.api))?)));
     let rdatas = |name: &Name, types: &[Rtype]| {
         let rrsets = snapshot.directory.rrsets_at(zone, name).into_iter().filter(|it| types.contains(&it.rtype));
         Vec::from_iter(rrsets.flat_map(|rrset| rrset.rdatas().to_vec()))
     };
-    let addresses = Vec::from_iter(members.iter().filter_map(|member| member.service).map(|it| match it.ip() {
-        IpAddr::V4(address) => address.octets().to_vec(),
-        IpAddr::V6(address) => address.octets().to_vec(),
-    }));
+    let addresses =
+        Vec::from_iter(members.iter().filter_map(|it| it.service.or(founder(it).map(|it| it.dns))).map(|it| {
+            match it.ip() {
+                IpAddr::V4(address) => address.octets().to_vec(),
+                IpAddr::V6(address) => address.octets().to_vec(),
+            }
+        }));
     let is_member = |host: &Name| {
         hosts.contains(host)
             || host.is_within(zone) && rdatas(host, &[Rtype::A, Rtype::AAAA]).iter().any(|it| addresses.contains(it))
