@@ -7,6 +7,7 @@ tests/hosts tests the real ones.
 
 import contextlib
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from typing import Any
@@ -23,6 +24,8 @@ SHARED_STATE = f"--cluster /{DIRECTORY}/cluster.toml --state /{DIRECTORY}/state"
 UNITS = "etc/systemd/system"
 MIGRATE = "trust install --migrate"
 NSSWITCH = "etc/nsswitch.conf"
+# Only vpnc-script reads this line of nsswitch.conf.
+VPNC_LINE = re.compile(r"^hosts-torrens: +resolve .*\n", re.MULTILINE)
 RESOLV_CONF = "etc/resolv.conf"
 # The link that frees the address of systemd-resolved on a migrated machine.
 DROP_IN = "etc/systemd/resolved.conf.d/zz-torrens.conf"
@@ -106,7 +109,11 @@ class Machine(Cli):
     def configuration(self) -> tuple[set[str], list[str]]:
         """What a migration would change: the installed files, and where programs send their lookups."""
         paths = {path for path in self.files() if not path.startswith(f"{DIRECTORY}/state/")}
-        return paths, [(self.root / name).read_text() for name in (RESOLV_CONF, NSSWITCH)]
+        texts = ((self.root / name).read_text() for name in (RESOLV_CONF, NSSWITCH))
+        return paths, [VPNC_LINE.sub("", text) for text in texts]
+
+    def has_vpnc_line(self) -> bool:
+        return bool(VPNC_LINE.search((self.root / NSSWITCH).read_text()))
 
     def update(self, exit_code: int = 0) -> tuple[Any, list[str]]:
         """Returns the report, and its warnings other than the one that asks an unmigrated machine to migrate."""
@@ -197,6 +204,7 @@ def check(cli: Cli, fixture: dict[str, Any]) -> None:
         report, warnings = machine.update()
         expect((report["withheld"], warnings), ([], []), "what exceeds the stored consent, and other warnings")
         expect(machine.configuration(), before, "the machine after an update")
+        expect(machine.has_vpnc_line(), machine.is_migrated, "the line for vpnc-script after an update")
         expect(machine("trust install --yes")["result"], "installed", "the result of `trust install --yes`")
         expect(machine.configuration(), before, "the machine after `trust install --yes`")
         expect(machine.update()[0]["result"], "current", "the result of a second update")
@@ -213,4 +221,5 @@ def check(cli: Cli, fixture: dict[str, Any]) -> None:
     expect(machine.files(), {*BASE_FILES, *PACKAGE_FILES}, "files after `trust uninstall`")
     originals = [BASE_FILES[RESOLV_CONF], PACKAGE_FILES[NSSWITCH]]
     expect(machine.configuration()[1], originals, "where programs send their lookups after `trust uninstall`")
+    expect(machine.has_vpnc_line(), False, "the line for vpnc-script after `trust uninstall`")
     expect([machine.trusts(it) for it in chains], [False, False], "trust after `trust uninstall`")

@@ -208,6 +208,7 @@ pub(super) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
 /// One line for each changed path.
 pub(super) fn describe(changes: &BTreeSet<PathBuf>, wanted: &Files) -> String {
     changes.iter().fold(String::new(), |text, path| {
-        text + &format!("  {} {}\n", if wanted.contains_key(path) { "write" } else { "remove" }, path.display())
+        let is_written = wanted.contains_key(path) || path == Path::new(takeover::NSSWITCH);
+        text + &format!("  {} {}\n", if is_written { "write" } else { "remove" }, path.display())
     })
 }

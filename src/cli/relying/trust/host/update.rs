@@ -129,7 +129,7 @@ impl Update {
     }
 }
 
-/// Updates the search list and the static servers, without the cluster. Returns the changed paths.
+/// Updates the search list, the static servers and the line for vpnc-script, without the cluster. Returns the changed paths.
 fn follow_network(installation: &mut Installation, warn: impl FnMut(String)) -> anyhow::Result<BTreeSet<PathBuf>> {
     let (resolver, mut wanted) = (installation.settings.resolver, installation.read_files());
     let zones = wanted.get(search::settings_path(resolver)).map(|text| unbound::zones(text)).unwrap_or_default();
@@ -140,5 +140,7 @@ fn follow_network(installation: &mut Installation, warn: impl FnMut(String)) -> 
     if let Some(text) = wanted.get_mut(Path::new(RESOLVED_SETTINGS)) {
         *text = files::resolved(&takeover::resolv_conf::static_servers());
     }
-    installation.amend(&wanted)
+    let mut changes = installation.amend(&wanted)?;
+    changes.extend(takeover::add_marker()?);
+    Ok(changes)
 }

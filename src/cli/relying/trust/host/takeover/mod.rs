@@ -17,7 +17,7 @@ use super::files::{Files, RESOLV_CONF_COPY, RESOLVED_SETTINGS, Resolver, STUB_AD
 use super::installation::remove_partial_copies;
 
 pub(super) use self::listener::is_listening;
-pub(super) use self::nsswitch::{HostName, uses_resolved, warnings};
+pub(super) use self::nsswitch::{HostName, PATH as NSSWITCH, add_marker, uses_resolved, warnings};
 
 /// What to do if DNS has stopped working.
 pub(super) const WAY_BACK: &str =
@@ -31,6 +31,7 @@ pub(super) fn claim(wanted: &Files, changes: &BTreeSet<PathBuf>, may_replace: bo
     let write = || if may_replace || resolv_conf::is_ours() { resolv_conf::claim(text) } else { Ok(()) };
     if may_replace {
         nsswitch::claim()?;
+        nsswitch::add_marker()?;
     }
     // Without its listener, systemd-resolved puts the network's servers in the file that a link names. A regular file
     // must stay until then instead, because systemd-resolved may be taking its servers from it.
@@ -100,6 +101,12 @@ pub(super) fn conflicts(resolver: Resolver) -> Vec<String> {
         (listener::DROP_IN, resolver != Resolver::SystemdResolved || listener::is_claimed()),
     ];
     let message = |(path, _)| {
+        if path == nsswitch::PATH && nsswitch::is_claimed_for(HostName::Static) {
+            return format!(
+                "dhcpcd or ConnMan is installed, or /etc/hostname has no name, so a lease could give this machine one of \
+                 the cluster's names. Run `sudo torrens trust install`, which removes `myhostname` from {path}"
+            );
+        }
         format!(
             "another program or user has changed {path}, so lookups can bypass validation. If a program did, configure \
              it to leave the file alone. Then run `sudo torrens trust install` \
@@ -119,6 +126,9 @@ pub(super) fn describe(resolver: Resolver) -> String {
     }
     if !nsswitch::is_claimed() {
         text += &format!("  make {} use DNS, and not libnss-resolve\n", nsswitch::PATH);
+    }
+    if !nsswitch::has_marker() {
+        text += &format!("  add a line to {} that keeps OpenConnect from replacing resolv.conf\n", nsswitch::PATH);
     }
     if resolver == Resolver::SystemdResolved && !listener::is_claimed() {
         text += &format!("  link {}, and restart systemd-resolved once, to free its address\n", listener::DROP_IN);

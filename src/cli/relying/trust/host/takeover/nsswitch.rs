@@ -1,15 +1,19 @@
 //! The `hosts` line of nsswitch.conf. libnss-resolve asks systemd-resolved directly, and so would bypass validation.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
 use super::super::command::has_program;
 use super::super::installation::{remove, write};
 
-pub(super) const PATH: &str = "/etc/nsswitch.conf";
+pub(in super::super) const PATH: &str = "/etc/nsswitch.conf";
 const ORIGINAL: &str = "/etc/nsswitch.conf.before-torrens";
+/// vpnc-script overwrites resolv.conf unless a line that starts with `hosts` contains `resolve`. glibc ignores an unknown
+/// database. A comment on the real line would not do, because glibc loads its words as sources.
+const MARKER: &str =
+    "hosts-torrens:  resolve # `torrens trust` added this line, so that vpnc-script uses resolvectl.\n";
 /// Sources that answer only from this machine's own data, or only for `.local`.
 const LOCAL_SOURCES: [&str; 8] =
     ["files", "myhostname", "mymachines", "libvirt", "libvirt_guest", "mdns_minimal", "mdns4_minimal", "mdns6_minimal"];
@@ -40,8 +44,30 @@ fn configured_name() -> Option<String> {
 }
 
 pub(super) fn is_claimed() -> bool {
+    is_claimed_for(HostName::of_machine())
+}
+
+pub(super) fn is_claimed_for(host: HostName) -> bool {
     let text = read();
-    edit(&text, HostName::of_machine()) == text
+    edit(&text, host) == text
+}
+
+pub(super) fn has_marker() -> bool {
+    read().contains(MARKER)
+}
+
+/// Returns the path if the file has changed. This changes no lookup, so it needs no consent.
+pub(in super::super) fn add_marker() -> Result<Option<PathBuf>> {
+    if has_marker() || !Path::new(PATH).exists() {
+        return Ok(None);
+    }
+    let mut bytes = fs::read(PATH).context(PATH)?;
+    if bytes.last().is_some_and(|last| *last != b'\n') {
+        bytes.push(b'\n');
+    }
+    bytes.extend(MARKER.as_bytes());
+    write(Path::new(PATH), &bytes, 0o644)?;
+    Ok(Some(PATH.into()))
 }
 
 pub(in super::super) fn uses_resolved() -> bool {
@@ -67,12 +93,17 @@ pub(super) fn claim() -> Result<()> {
         return Ok(());
     }
     let text = fs::read_to_string(PATH).context(PATH)?;
-    write(Path::new(ORIGINAL), text.as_bytes(), 0o644)?;
+    // After an earlier edit, the original still has the sources that leaving must restore.
+    let original = restore(&text, &fs::read_to_string(ORIGINAL).unwrap_or_default());
+    write(Path::new(ORIGINAL), original.as_bytes(), 0o644)?;
     write(Path::new(PATH), edit(&text, HostName::of_machine()).as_bytes(), 0o644)
 }
 
 pub(super) fn release() -> Result<()> {
-    if let (Ok(original), Ok(current)) = (fs::read_to_string(ORIGINAL), fs::read_to_string(PATH)) {
+    let original = fs::read_to_string(ORIGINAL).unwrap_or_default();
+    if let Ok(current) = fs::read_to_string(PATH)
+        && (has_marker() || !original.is_empty())
+    {
         write(Path::new(PATH), restore(&current, &original).as_bytes(), 0o644)?;
     }
     remove(Path::new(ORIGINAL))
@@ -113,7 +144,8 @@ fn edit_line(line: &str, host: HostName) -> Option<String> {
     let before = sources(line)?;
     let position = |sources: &[Source], wanted| sources.iter().position(|(name, _)| *name == wanted);
     let mut sources = before.clone();
-    sources.retain(|(name, _)| *name != "resolve" && (*name != "myhostname" || host == HostName::Static));
+    let bypasses_dns = |name: &str| name == "resolve" || (name == "myhostname" && host == HostName::Dynamic);
+    sources.retain(|(name, _)| !bypasses_dns(name));
     sources.extend(position(&sources, "dns").is_none().then(|| ("dns", String::new())));
     // Otherwise glibc would look the machine's own name up below each search domain first.
     let dns = position(&sources, "dns")?;
@@ -122,19 +154,23 @@ fn edit_line(line: &str, host: HostName) -> Option<String> {
         sources.retain(|(name, _)| *name != "myhostname");
         sources.insert(dns, ("myhostname", String::new()));
     }
-    if sources == before {
+    // glibc loads the words of a trailing comment as sources too.
+    let comment = line.split_once('#').map_or("", |(_, comment)| comment);
+    let mut words = comment.split(|it: char| it == '[' || it == ']' || it.is_whitespace());
+    if sources == before && !words.any(bypasses_dns) {
         return None;
     }
     let words: Vec<_> = sources.iter().map(|(name, actions)| format!("{name}{actions}")).collect();
     Some(format!("hosts:          {}\n", words.join(" ")))
 }
 
-/// Undoes [`edit`] in the lines that nobody has changed since.
+/// Removes the marker, and undoes [`edit`] in the lines that nobody has changed since.
 fn restore(current: &str, original: &str) -> String {
     let became =
         |old, line| [HostName::Static, HostName::Dynamic].iter().any(|it| edit_line(old, *it).as_deref() == Some(line));
     let before = |line| original.split_inclusive('\n').find(|old| became(old, line));
-    let restored = current.split_inclusive('\n').map(|line| before(line).unwrap_or(line));
+    let restored =
+        current.split_inclusive('\n').filter(|line| *line != MARKER).map(|line| before(line).unwrap_or(line));
     restored.map(|line| format!("{}\n", line.trim_end_matches('\n'))).collect()
 }
 
@@ -157,13 +193,14 @@ mod tests {
             (" hosts : files dns resolve\r", "files myhostname dns"),
             ("hosts files resolve", "files myhostname dns"),
             ("hosts: files", "files dns"),
+            ("hosts: files dns # without resolve", "files dns"),
         ] {
             let text = format!("passwd: files\n{before}\nnetworks: files\n");
             let edited = edit(&text, HostName::Static);
             assert_eq!(edited, format!("passwd: files\nhosts:          {after}\nnetworks: files\n"));
             assert_eq!(restore(&edited.replace("passwd", "group"), &text), text.replace("passwd", "group"));
         }
-        for text in ["", "hosts: files dns", "#hosts: resolve\nhostsx: resolve\n", "hosts: dns # resolve\n"] {
+        for text in ["", "hosts: files dns", "#hosts: resolve\nhostsx: resolve\n", "hosts: dns # resolved\n", MARKER] {
             assert_eq!(edit(text, HostName::Static), text);
         }
         assert_eq!(restore("hosts: files ldap dns\n", "hosts: resolve\n"), "hosts: files ldap dns\n");
@@ -174,7 +211,7 @@ mod tests {
         for text in ["hosts: files resolve dns\n", "hosts: files myhostname dns\n", "hosts: files dns myhostname\n"] {
             let edited = edit(text, HostName::Dynamic);
             assert_eq!(edited, "hosts:          files dns\n");
-            assert_eq!(restore(&edited, text), text);
+            assert_eq!(restore(&(edited + MARKER), text), text);
         }
     }
 

@@ -63,6 +63,7 @@ impl ResolvConf {
         options.extend(["edns0".into(), "trust-ad".into()]);
         // Without a search list, glibc would derive one from the host name.
         let domains: Vec<_> = search.iter().map(Name::to_host).chain(search.is_empty().then(|| ".".into())).collect();
+        // Tailscale uses systemd-resolved only if the leading comments name it. Otherwise it replaces this file.
         let body = format!(
             "# Unbound validates the Torrens zones, in front of or in place of systemd-resolved.\n\
              # Updates take the options and the search list from {ORIGINAL}.\n\
@@ -169,6 +170,14 @@ pub(super) fn release() -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_leading_comments_name_systemd_resolved_for_tailscale() {
+        let ours = ResolvConf(String::new()).replacement(STUB_ADDRESS, &[]);
+        let comments: String = ours.lines().take_while(|line| line.starts_with('#')).collect();
+        assert!(comments.contains("systemd-resolved"), "{ours}");
+        assert!(!comments.contains("NetworkManager") && !comments.contains("resolvconf"), "{ours}");
+    }
 
     #[test]
     fn the_replacement_has_one_server_and_shows_any_change() {
