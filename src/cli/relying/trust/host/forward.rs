@@ -12,6 +12,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use hickory_proto::op::Message;
 use tokio::time::{sleep, timeout};
 
+use super::aliases::Aliases;
 use super::exchange::{Transport, exchange};
 use super::limits::{FORWARD_PAUSE, MAX_FORWARDED, QUERY_TIMEOUT};
 use super::service::{serve, server_failure};
@@ -19,8 +20,8 @@ use crate::cli::support::output::{Failure, Report};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-torrens-trust-forwarder.service runs this command. It clears the DO and CD bits, and answers SERVFAIL if the server is
-silent.
+torrens-trust-forwarder.service runs this command. It clears the DO and CD bits, flattens an alias that leaves a VPN's
+domains, and answers SERVFAIL if the server is silent.
 
 Example:
   torrens trust forward --listen 127.0.0.56:53 127.0.0.55:53")]
@@ -35,7 +36,14 @@ pub struct Forward {
 
 impl Forward {
     pub async fn run(self) -> Result<Report, Failure> {
-        let resolve = move |query, transport| resolve(self.server, query, transport);
+        let aliases = Aliases::default();
+        let resolve = move |query, transport| {
+            let aliases = aliases.clone();
+            async move {
+                let response = resolve(self.server, query, transport).await?;
+                Ok(aliases.flatten(&response).await.unwrap_or(response))
+            }
+        };
         Err(serve(self.listen, Ipv4Addr::LOCALHOST.into(), MAX_FORWARDED, resolve).await)
     }
 }

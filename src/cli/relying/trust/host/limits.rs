@@ -14,6 +14,8 @@ pub(super) const MAX_RELAYED: usize = 256;
 /// Datagrams that the forwarder serves at once. Unbound has at most 1,024 lookups, and repeats each a few times.
 pub(super) const MAX_FORWARDED: usize = 8192;
 pub(super) const FORWARD_PAUSE: Duration = Duration::from_millis(100);
+/// How long the forwarder uses the routing domains that it has read from systemd-resolved.
+pub(super) const ROUTES_LIFETIME: Duration = Duration::from_secs(1);
 /// How often the relay asks while a zone changes so fast that no two replicas agree.
 pub(super) const RELAY_ATTEMPTS: usize = 3;
 /// After more than f replicas were silent, the relay waits only `OUTAGE_WAIT` for a further response, for this long.

@@ -7,6 +7,7 @@
 //! in front of systemd-resolved, or the machine's own with a private one behind it. The private Unbound validates the
 //! cluster's zones, and reaches the replicas through the [`relay`]. [`compat`] serves machines that have not migrated.
 
+mod aliases;
 mod command;
 mod compat;
 mod consent;
