@@ -69,6 +69,8 @@ impl Install {
         let previous = Installation::load().map_err(failure)?;
         let settings = self.settings(previous.as_ref()).map_err(failure)?;
         let mut warnings = resolver::warnings(&settings);
+        warnings.extend(packages::unbound_warning(&settings));
+        warnings.extend(resolver::vpn_warnings(&settings));
         match system::check(&settings) {
             Err(error) if self.dry_run => warnings.push(format!("the installation would fail: {error:#}")),
             checked => checked.map_err(failure)?,

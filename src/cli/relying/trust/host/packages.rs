@@ -21,6 +21,29 @@ pub(super) fn has_unbound() -> bool {
     Path::new("/usr/sbin/unbound").exists()
 }
 
+/// A warning unless the installed Unbound, or else the one that apt offers, has the known fixes of its validator.
+pub(super) fn unbound_warning(settings: &Settings) -> Option<String> {
+    settings.resolver.service()?;
+    let description = if has_unbound() {
+        output("/usr/sbin/unbound", &["-V"])
+    } else {
+        output("apt-cache", &["show", "--no-all-versions", UNBOUND])
+    };
+    version_warning(&description.unwrap_or_default())
+}
+
+fn version_warning(description: &str) -> Option<String> {
+    let version = description.lines().find_map(|line| line.strip_prefix("Version")?.split_whitespace().last());
+    let numbers = version.unwrap_or_default().split(['.', '-', '+']).map_while(|number| number.parse::<u32>().ok());
+    numbers.lt([1, 26, 2]).then(|| {
+        format!(
+            "Unbound's version is {}. Before 1.26.2, it has flaws by which a hostile zone could forge answers or run \
+             code, unless your distribution has added the fixes (docs/reference/resolver-rules.md#what-validation-covers)",
+            version.unwrap_or("unknown")
+        )
+    })
+}
+
 /// The packages that `settings` lack, if this machine has apt.
 pub(super) fn missing(settings: &Settings) -> Vec<&'static str> {
     if !has_program("apt-get") {
@@ -65,4 +88,25 @@ pub(super) fn install(packages: &[&str]) -> Result<()> {
     overrides.keys().try_for_each(std::fs::remove_file)?;
     let disabled = units.iter().try_for_each(|unit| run("systemctl", &["disable", unit]));
     installed.and(disabled).with_context(|| format!("cannot install {}", packages.join(" and ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_or_unknown_unbound_gets_a_warning() {
+        for (description, named) in [
+            ("Version 1.9.6\n\nConfigure line: --with-libevent", Some("1.9.6")),
+            ("Package: unbound\nVersion: 1.26.1-3+deb13u1", Some("1.26.1-3+deb13u1")),
+            ("", Some("unknown")),
+            ("Version 1.26.2", None),
+            ("Package: unbound\nVersion: 1.26.2-0+deb13u1", None),
+            ("Version 2.0.0", None),
+        ] {
+            let warning = version_warning(description);
+            assert_eq!(warning.is_some(), named.is_some(), "{description}");
+            assert!(warning.zip(named).is_none_or(|(warning, version)| warning.contains(version)), "{description}");
+        }
+    }
 }

@@ -1,10 +1,11 @@
 //! Inspects the resolver that this machine's programs use.
 
 use std::net::Ipv4Addr;
+use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use super::command::output;
+use super::command::{has_program, output};
 use super::files::{Resolver, STUB_ADDRESS, Settings};
 use super::system::{can_forward, is_active};
 use super::takeover::resolv_conf::{self, ResolvConf};
@@ -44,6 +45,25 @@ pub(super) fn warnings(settings: &Settings) -> Vec<String> {
         );
     }
     warnings
+}
+
+/// A warning for each installed VPN client that needs other settings once the machine has joined.
+pub(super) fn vpn_warnings(settings: &Settings) -> Vec<String> {
+    let warning = |client, effect, section| {
+        format!("{client} is installed, and {effect} until you change its settings (docs/relying/vpns.md#{section})")
+    };
+    match settings.resolver {
+        // Its script recognizes systemd-resolved only by a link at /etc/resolv.conf.
+        Resolver::SystemdResolved if settings.takes_over() && Path::new("/usr/libexec/openvpn/dns-updown").exists() => {
+            vec![warning("OpenVPN 2.7 or later", "loses its split DNS", "openvpn-27")]
+        }
+        Resolver::Unbound => {
+            let clients = ["openconnect", "vpnc", "openvpn", "wg-quick"].into_iter().filter(|it| has_program(it));
+            let effect = "can switch validation off or lose the VPN's names";
+            clients.map(|client| warning(client, effect, "with-the-machines-own-unbound")).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Whether systemd-resolved validates other domains.

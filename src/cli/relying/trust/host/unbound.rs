@@ -71,6 +71,8 @@ pub(super) fn validator(offer: &Offer, parent: Ipv4Addr, options: &str) -> Strin
   # A client that sets the CD bit must not get invalid answers either.
   ignore-cd-flag: yes
   module-config: "validator iterator"
+  # Before version 1.25.2, one delegated zone could use this to poison its siblings (CVE-2026-44690).
+  aggressive-nsec: no
   qname-minimisation: no
   trust-anchor-signaling: no
   unblock-lan-zones: yes
