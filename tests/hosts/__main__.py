@@ -9,13 +9,18 @@ import tempfile
 import time
 from pathlib import Path
 
-from hosts import founding, image, interruptions, takeover, trust
+from hosts import founding, image, interruptions, takeover, trust, vpns
 from hosts.upgrade import RELEASES
 from lab import sandbox
 from lab.cluster import ALGORITHMS
 from lab.lab import Lab
 
-SCENARIOS = {"trust": trust.Scenario, "takeover": takeover.Scenario, "interruptions": interruptions.Scenario}
+SCENARIOS = {
+    "trust": trust.Scenario,
+    "takeover": takeover.Scenario,
+    "interruptions": interruptions.Scenario,
+    "vpns": vpns.Scenario,
+}
 
 
 def main() -> None:
@@ -29,7 +34,7 @@ def main() -> None:
     parser.add_argument("filter", nargs="?", default="", help="a regular expression for the steps after the set-up")
     options = parser.parse_args()
     releases = {commit: Path(file) for commit, _, file in (it.partition("=") for it in options.release)}
-    if options.scenario != "founding" and not releases.keys() >= set(RELEASES):
+    if options.scenario not in ("founding", "vpns") and not releases.keys() >= set(RELEASES):
         parser.error(f"this scenario needs --release for each of {', '.join(RELEASES)}")
     if os.geteuid() != 0:
         parser.error("containers need root")

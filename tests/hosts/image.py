@@ -5,6 +5,7 @@ import hashlib
 import shutil
 import subprocess
 from pathlib import Path
+from typing import TextIO
 
 SUITES = {12: "bookworm", 13: "trixie"}
 PACKAGES = (
@@ -14,6 +15,9 @@ PACKAGES = (
 )
 # The binary is built for Debian 12, so every image gets this package from that release.
 ROCKSDB = "librocksdb7.8"
+# These are only downloaded, for the scenario that installs them.
+VPN_CLIENTS = ("vpnc-scripts", "openvpn", "openvpn-systemd-resolved", "wireguard-tools")
+OPENVPN_2_7 = "openvpn/trixie-backports"
 # Each test enables those that it needs.
 DISABLED = (
     "systemd-resolved",
@@ -37,10 +41,23 @@ def mirror() -> str:
     return found[0]
 
 
+def _download_vpn_clients(root: Path, suite: str, log: TextIO) -> None:
+    download = ("install", "--yes", "--download-only", "--no-install-recommends")
+    commands = [("update",), (*download, *VPN_CLIENTS)]
+    if suite == "trixie":
+        (root / "etc/apt/sources.list.d/backports.list").write_text(f"deb {mirror()} trixie-backports main\n")
+        commands.append((*download, OPENVPN_2_7))
+    shutil.copy("/etc/resolv.conf", root / "etc")
+    for command in commands:
+        subprocess.run(["chroot", root, "apt-get", *command], stdout=log, stderr=log, check=True)
+    (root / "etc/resolv.conf").unlink()
+
+
 def build(cache: Path, debian: int) -> Path:
     """Returns the image, which is built unless `cache` has it."""
     suite, donor = SUITES[debian], None if debian == 12 else build(cache, 12)
-    image = cache.resolve() / f"{suite}-{hashlib.sha256(repr((PACKAGES, DISABLED)).encode()).hexdigest()[:12]}"
+    contents = repr((PACKAGES, DISABLED, VPN_CLIENTS, OPENVPN_2_7))
+    image = cache.resolve() / f"{suite}-{hashlib.sha256(contents.encode()).hexdigest()[:12]}"
     cache.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (cache / "debootstrap.log").open("a") as log:
         fcntl.flock(log, fcntl.LOCK_EX)
@@ -57,6 +74,7 @@ def build(cache: Path, debian: int) -> Path:
                 subprocess.run(["chroot", partial, "dpkg", "-i", "/tmp/rocksdb.deb"], stdout=log, check=True)
             subprocess.run(["systemctl", f"--root={partial}", "disable", *DISABLED], stderr=log, check=True)
             (partial / "etc/resolv.conf").unlink()
+            _download_vpn_clients(partial, suite, log)
             (partial / "etc/machine-id").write_text("")
             partial.rename(image)
     return image

@@ -34,11 +34,11 @@ class Site:
         self.command = f"{INSTALL} {url} --fingerprint '{self.cluster.fingerprint()}'"
         self.start_resolver("upstream", CLIENT.address, UPSTREAM.records[0])
 
-    def start_resolver(self, name: str, address: str, answer: str) -> None:
+    def start_resolver(self, name: str, address: str, answer: str, *more: str) -> None:
         """Its TTL is long, so that a stale cache shows."""
         options = ["-C/dev/null", "--no-resolv", "--no-hosts", "--local=/#/", "--log-queries", "--local-ttl=3600"]
         options += ["--bind-interfaces", f"--listen-address={address}", f"--address=/#/{answer}"]
-        self.lab.spawn(name, "dnsmasq", "-d", *options)
+        self.lab.spawn(name, "dnsmasq", "-d", *options, *more)
 
     def register(self, *records: str) -> None:
         self.lab.run("torrens", "key", "generate", "--out=alice.key")

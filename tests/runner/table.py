@@ -207,6 +207,8 @@ _ROWS = (
     containers("hosts-trust-13", "hosts --scenario trust --algorithm ecdsap256sha256 --debian 13"),
     containers("hosts-takeover-12", "hosts --scenario takeover"),
     containers("hosts-takeover-13", "hosts --scenario takeover --debian 13"),
+    containers("hosts-vpns-12", "hosts --scenario vpns"),
+    containers("hosts-vpns-13", "hosts --scenario vpns --debian 13"),
     containers("hosts-interruptions", "hosts --scenario interruptions"),
     *(
         containers(f"forgery-{name}-{debian}", f"forgery '^debian{debian}-{pattern}'")
