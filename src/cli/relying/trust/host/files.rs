@@ -50,13 +50,6 @@ const RESOLVED_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 55);
 pub(super) const FORWARDER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 56);
 
 const HEADER: &str = "# Written by `torrens trust`, which overwrites any change.\n";
-const FORWARDER_UNIT: &str = concat!(
-    include_str!("../../../../../deploy/torrens-trust-forwarder.service"),
-    "\n[Service]\n\
-     # For resolvectl. D-Bus rejects a dynamic user unless libnss-systemd is installed.\n\
-     User=unbound\n\
-     RestrictAddressFamilies=AF_NETLINK\n"
-);
 
 pub(super) type Files = BTreeMap<PathBuf, String>;
 
@@ -133,7 +126,7 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, env
         Resolver::SystemdResolved if settings.takes_over() => {
             files.extend(relay(settings, offer, ""));
             files.extend([
-                unit(FORWARDER, FORWARDER_UNIT),
+                unit(FORWARDER, include_str!("../../../../../deploy/torrens-trust-forwarder.service")),
                 unit(FRONT, include_str!("../../../../../deploy/torrens-trust-resolver.service")),
                 unit(FRONT_SOCKET, include_str!("../../../../../deploy/torrens-trust-resolver.socket")),
                 (FRONT_SETTINGS.into(), unbound::front(offer, options)),
