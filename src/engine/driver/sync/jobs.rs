@@ -75,7 +75,7 @@ impl Sync {
     }
 
     /// Ends the wait for peers that have echoed a later probe without answering, if an idle peer can take over. An echo
-    /// follows any answer in flight, so this does not affect a slow link.
+    /// follows any answer in flight, so a slow link is not mistaken for silence. A busy peer can be, and its answer counts.
     pub fn skip_silent(
         &mut self,
         peers: ReplicaSet,

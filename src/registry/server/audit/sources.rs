@@ -88,6 +88,10 @@ impl Sources {
     pub fn send(&mut self, to: ReplicaId, message: PeerMessage) {
         let is_needed = match &message {
             PeerMessage::Fetch { refs, .. } => !refs.is_empty(),
+            // An echo would claim that no answer is in flight. The caller repeats its probes.
+            PeerMessage::StateQuery { height, .. } if is_probe(*height) => {
+                self.sources.get(&to).is_some_and(|source| source.requests == 0)
+            }
             other => matches!(other, PeerMessage::StateQuery { .. }),
         };
         let client = Arc::clone(&self.client);
@@ -200,7 +204,6 @@ pub(super) async fn state(client: &Client, peer: ReplicaId, height: u64, part: S
 
 async fn carry(client: &Client, peer: ReplicaId, message: PeerMessage) -> Option<PeerMessage> {
     if let PeerMessage::StateQuery { height, part } = message {
-        // HTTP requests have no common order for a probe to follow.
         if is_probe(height) {
             return Some(PeerMessage::StateRefusal { height });
         }
