@@ -77,6 +77,15 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
     );
     assert_eq!(removed(""), "certificate owner:c signing:id2");
 
+    // A co-owner who could act alone has since split into two keys that cannot.
+    let title = scene.title("split", &["title protect NAME --key a.key --owner a.key --owner d.key --threshold 1"]);
+    title.all(&[
+        "key publish NAME --key d.key --for ssh-user id1.pub",
+        "title protect NAME --key b.key --key c.key --key d.key --owner a.key --owner b.key --owner c.key --threshold 2",
+    ]);
+    let run = title.run(&format!("{remove} --keep-own"));
+    assert!(run.code == 0 && run.err.contains("former keys added") && run.err.contains(scene.id("id1")), "{run:?}");
+
     // The history does not list all RRsets of the large edit, but it names the author of each key.
     let title = scene.title("gap", &[TWO_OF_THREE]);
     title.all(&[

@@ -235,6 +235,17 @@ impl AccessList {
             Grant::Certificate(serial) if has_consent(&foreign, *serial) == Some(true) => false,
             _ => is_own(grant),
         });
+        // A removed owner may have held such a key, at a time when it sufficed.
+        let is_known = |key: &PublicKey| {
+            keys.contains(key) || former.contains_key(key) || remaining.delegates.iter().any(|it| it.key == *key)
+        };
+        let lasting = grants.iter().filter(|grant| matches!(grant, Grant::Record(..) | Grant::Delegate(_)));
+        let mut doubtful = if traces.is_some() { self.with_origins(lasting) } else { Vec::new() };
+        doubtful.retain(|entry| entry.added.as_ref().is_some_and(|added| !added.by.iter().any(is_known)));
+        if !doubtful.is_empty() {
+            let list = String::from_iter(doubtful.iter().map(|entry| entry.text("")));
+            tracing::warn!("former keys added these grants, which stay without --keep-own=no:\n{}", list.trim_end());
+        }
         Ok(grants)
     }
 

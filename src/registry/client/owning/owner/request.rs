@@ -127,8 +127,13 @@ impl<'a> Request<'a> {
         let Some(prediction) = &self.prediction else { return self.change.clone() };
         let change = Box::pin(prediction.observe(self.owner.client, confirmed)).await;
         if self.is_acceptance() {
-            if prediction.failure.is_some() {
-                tracing::warn!("the seller's ACME consents could not be read, so they are not listed as withdrawn");
+            // After a joint offer, an acceptance applies even if an edit has overtaken it.
+            let next = prediction.before.title.sequence.saturating_add(1);
+            let title = self.owner.client.title_at(&self.owner.name, &[]).await.ok().and_then(|answer| answer.body);
+            if prediction.failure.is_some() || title.is_none_or(|title| title.sequence > next) {
+                tracing::warn!(
+                    "the seller's latest records could not be read, so an old copy may restore an ACME consent"
+                );
             }
             let buyer = Owner { claim: None, ..self.owner.clone() };
             Box::pin(buyer.list_as_withdrawn(prediction.before.consents())).await;
