@@ -82,6 +82,7 @@ impl Guide {
         let step = if fault.as_ref().is_some_and(Fault::stops_advice) { Step::Repair } else { situation.next() };
         let is_settled = situation.is_settled();
         caches.has_arrived |= is_settled && fault.is_none();
+        caches.was_secure |= caches.has_arrived && step == Step::Done && !seen.parent().ds.is_empty();
         caches.has_left |= step == Step::Left;
         Self { zone, seen: Some(seen), fault, step, is_settled, is_referral_aged: caches.referral.settled <= now }
     }

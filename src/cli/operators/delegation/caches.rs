@@ -15,6 +15,7 @@ use torrens_client::internal::{Delegation, client_state};
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_core::time::Timestamp;
+use torrens_registry::signing::keyring::{CdsPolicy, Trust};
 use torrens_zone::name::Name;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,9 @@ pub(super) struct Caches {
     pub has_arrived: bool,
     #[serde(default)]
     pub has_left: bool,
+    /// Whether the parent had DS records after the move in, and the zone still wants them.
+    #[serde(default)]
+    pub was_secure: bool,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -71,6 +75,7 @@ impl Caches {
         let is_public = zone.goal == Delegation::Public;
         self.has_arrived &= is_public;
         self.has_left &= !is_public;
+        self.was_secure &= is_public && zone.keys.cds != CdsPolicy::Delete && zone.keys.policy.trust != Trust::Anchor;
         // A change has not happened until all of the parent's servers show it.
         let [parent] = &seen.parents[..] else { return };
         let delay = zone.keys.policy.propagation_delay;

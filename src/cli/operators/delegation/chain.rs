@@ -25,6 +25,8 @@ pub(super) enum Fault {
     Gone(Name),
     /// The zone had moved in, but is now delegated to this other provider.
     Foreign(Name),
+    /// The zone had moved in and was secure, but this server of the parent has no DS record for it.
+    Insecure(Name),
 }
 
 /// A server, and how a resolver finds it.
@@ -50,7 +52,9 @@ pub(super) fn fault(zone: &Zone, seen: &Observation, caches: &Caches) -> Option<
     let invalid = secure.find_map(|parent| invalid_server(zone, seen, parent));
     let lost = || seen.parents.iter().find_map(|parent| lost_delegation(zone, seen, caches, parent));
     let moved = || foreign(&seen.delegated).first().map(|(host, _)| Fault::Foreign((*host).clone()));
-    invalid.or_else(lost).or_else(|| moved().filter(|_| caches.has_arrived))
+    let insecure = || seen.parents.iter().find(|it| it.ds.is_empty() && caches.was_secure);
+    let insecure = || insecure().map(|parent| Fault::Insecure(parent.host.clone()));
+    invalid.or_else(lost).or_else(|| moved().or_else(insecure).filter(|_| caches.has_arrived))
 }
 
 fn invalid_server(zone: &Zone, seen: &Observation, parent: &Parent) -> Option<Fault> {

@@ -234,3 +234,26 @@ fn the_algorithm_is_found_as_signers_write_it() {
         assert_eq!(new_zone::algorithm_in(text), expected, "{text}");
     }
 }
+
+#[test]
+fn a_problem_names_the_server_of_the_parent_that_differs() {
+    let (zone, member) = (zone(Delegation::Public), [server("member", &[OWN])]);
+    let secure = seen(&member, &[OWN], &member);
+    for (stale, expected) in [
+        (seen(&member, &[], &member), "lost its DS records at stale"),
+        (seen(&[server("other", &[OTHER])], &[OWN], &member), "stale has NS records for [other]"),
+    ] {
+        let mut caches = Caches::default();
+        for now in [0, 10 * TTL] {
+            assert_eq!(next(&zone, &secure, &mut caches, now), Step::Done);
+        }
+        let mut both = secure.clone();
+        both.parents.push(Parent { host: name("stale"), ..stale.parent().clone() });
+        both.delegated.extend(stale.delegated);
+        both.reachable.extend(stale.reachable);
+        let guide = Guide::new(zone.clone(), both, &mut caches, at(10 * TTL));
+        let problem = format!("{:?}", guide.problem().unwrap());
+        assert!(problem.contains(expected), "{problem}");
+        assert_eq!(guide.summary(), "delegated to member, with DS records");
+    }
+}

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::{Value, json};
 
 use super::chain::{Fault, Route};
-use super::observe::{Obstacle, Referral, foreign};
+use super::observe::{Obstacle, Parent, Referral, foreign};
 use super::steps::{Expiry, Step};
 use super::{Guide, listed};
 use crate::cli::support::views::agenda::Task;
@@ -31,7 +31,8 @@ impl Guide {
         if seen.parent().referral.is_empty() {
             return "not delegated".into();
         }
-        let whose = if foreign(&seen.delegated).is_empty() { "" } else { " (another provider)" };
+        let is_foreign = foreign(&seen.delegated).iter().any(|(host, _)| seen.parent().referral.contains_key(*host));
+        let whose = if is_foreign { " (another provider)" } else { "" };
         let security = if seen.parent().ds.is_empty() { "without" } else { "with" };
         format!("delegated to {}{whose}, {security} DS records", listed(seen.parent().referral.keys()))
     }
@@ -49,13 +50,22 @@ impl Guide {
 
     pub fn problem(&self) -> Option<Problem> {
         let zone = shell_word(&self.name().to_string());
-        let undo = |Route { host, via, .. }: &Route| match via {
-            Some(via) => format!(
+        let undo = |Route { host, via, .. }: &Route| match (via, self.seen.as_ref().map(|seen| &seen.parents[..])) {
+            (Some(via), _) => format!(
                 "restore the zone's previous NS and address records at {}, which lead resolvers to {} {PAGE}",
                 via.to_host(),
                 host.to_host()
             ),
-            None => format!("undo the last change of the parent's DS or NS records, or repair {}", host.to_host()),
+            // Either of them may be the one that is wrong.
+            (None, Some(parents @ [_, _, ..])) => {
+                let describe = |it: &Parent| {
+                    let servers = listed(it.referral.keys());
+                    format!("{} has NS records for [{servers}] and {} DS records", it.host.to_host(), it.ds.len())
+                };
+                let parents = Vec::from_iter(parents.iter().map(describe)).join("; ");
+                format!("have the parent's operator make its servers agree on records that validate: {parents}")
+            }
+            (None, _) => format!("undo the last change of the parent's DS or NS records, or repair {}", host.to_host()),
         };
         let (state, remedy) = match self.fault.as_ref()? {
             Fault::Bogus { server, parent } => {
@@ -87,6 +97,10 @@ impl Guide {
                 format!("is no longer delegated by {}", parent.to_host()),
                 "ask the registrar whether the domain has expired or is on hold, and have the delegation restored"
                     .into(),
+            ),
+            Fault::Insecure(parent) => (
+                format!("has lost its DS records at {}, so resolvers accept forged answers", parent.to_host()),
+                "find out who removed them, and have them published again".into(),
             ),
             Fault::Foreign(host) => (
                 format!(
@@ -183,8 +197,14 @@ impl Guide {
             }
             Step::Delegate => {
                 let mut action = "the parent's operator publishes exactly these NS records and glue".to_owned();
-                if !foreign(&self.seen.as_ref()?.delegated).is_empty() {
+                let seen = self.seen.as_ref()?;
+                if !foreign(&seen.delegated).is_empty() {
                     action += ". So does the previous provider, if it can. First check that the cluster has all its records";
+                }
+                let current = &seen.parent().referral;
+                if current.keys().eq(seen.wanted.keys()) {
+                    let differing = current.keys().filter(|host| current[*host] != seen.wanted[*host]);
+                    action += &format!(". Only the glue of {} differs", listed(differing));
                 }
                 ("is ready for a new delegation", action)
             }
