@@ -370,7 +370,7 @@ fn requests(registry: &mut Registry, api: &Api) {
         };
         queries.get_or_create(&[("transport", transport.into()), ("rcode", rcode)]).inc_by(count);
     }
-    registry.register("dns_queries", "DNS queries answered, without updates and zone transfers", queries);
+    registry.register("dns_queries", "DNS queries answered, without updates and accepted zone transfers", queries);
     let Latencies { operations, updates, http } = &api.latencies;
     registry.register(
         "operation_duration_seconds",
