@@ -18,6 +18,9 @@ pub(crate) const MAX_TERMINAL_LINES: usize = 200;
 /// Pages of certificates that `retire-root` lists.
 #[cfg(feature = "server")]
 pub(crate) const MAX_ROOT_USAGE_PAGES: usize = 20;
+/// How long a finished command waits for its threads. Only one that is blocked, as in a host lookup, uses this up.
+pub(crate) const WORKERS_STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(250);
+
 /// How long a command waits for the usage of a root.
 pub(crate) const ROOT_USAGE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 

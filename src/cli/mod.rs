@@ -326,7 +326,7 @@ pub fn run(command: impl Future<Output = Result<Report, Failure>>, as_json: bool
         }
     };
     let result = runtime.block_on(command);
-    // Whatever still waits for a replica is not worth waiting for.
-    runtime.shutdown_background();
+    // The workers must stop first: AWS-LC aborts if a thread begins to use it while the process exits.
+    runtime.shutdown_timeout(crate::limits::WORKERS_STOP_TIMEOUT);
     output::print(result, as_json)
 }
