@@ -106,7 +106,7 @@ const REGISTRATION = {
 
 /**
  * @param {string} title
- * @param {keyof REGISTRATION} openTo
+ * @param {keyof typeof REGISTRATION} openTo
  * @param {Cluster | undefined} cluster
  */
 export function registration(title, openTo, cluster) {
