@@ -85,7 +85,11 @@ fn a_byzantine_replica_cannot_substitute_a_certificate_delay_renewal_or_fake_a_r
     let window = curl(&fleet, &[&resource(&fleet, &format!("renewal-info/{id}"))]).ok();
     assert!(window["suggestedWindow"]["start"].as_str().unwrap() < "2999", "{window}");
     account.revoke(&fleet, &old).ok();
-    assert!(!fleet.bed.json(&format!("cert list {NAME}"), &[])["certificates"][0]["revoked"].is_null());
+    // One correct replica has confirmed it, but the list may come from two others.
+    crate::support::eventually("the certificate is listed as revoked", || {
+        let list = fleet.bed.json(&format!("cert list {NAME}"), &[]);
+        if list["certificates"][0]["revoked"].is_null() { Err(list.to_string()) } else { Ok(()) }
+    });
 
     let new = account.issue(&fleet, &[NAME], None);
     fleet.verify(NAME, &new);
