@@ -101,7 +101,9 @@ impl Cluster {
         }
         // Only earlier releases react to a probe.
         for message in send.into_iter().filter(|message| *message != PROBE) {
-            if let Some(message) = if self.lies(id) { self.falsify(id, peer, message) } else { Some(message) } {
+            if let Some(message) =
+                if self.node(id).role == Role::Byzantine { self.falsify(id, peer, message) } else { Some(message) }
+            {
                 self.send_in_background(id, peer, &message);
             }
         }
@@ -109,13 +111,6 @@ impl Cluster {
             self.count("message deferred by the gate");
             self.deliver(id, peer, bytes);
         }
-    }
-
-    /// Members ignore a peer that claims a conflict. A newcomer that did so would not get the state, and only a
-    /// cancellation ends a change whose newcomer stays away.
-    fn lies(&self, id: NodeId) -> bool {
-        let is_arriving = !self.is_founder(id.peer) && self.replica(id).is_some_and(|replica| replica.is_unproven());
-        self.node(id).role == Role::Byzantine && !is_arriving
     }
 
     /// What a Byzantine member sends instead. It is truthful to most peers, because the others ignore its attacks.
