@@ -85,11 +85,12 @@ fn a_byzantine_replica_cannot_substitute_a_certificate_delay_renewal_or_fake_a_r
     let window = curl(&fleet, &[&resource(&fleet, &format!("renewal-info/{id}"))]).ok();
     assert!(window["suggestedWindow"]["start"].as_str().unwrap() < "2999", "{window}");
     account.revoke(&fleet, &old).ok();
-    // One correct replica has confirmed it, but the list may come from two others.
-    crate::support::eventually("the certificate is listed as revoked", || {
-        let list = fleet.bed.json(&format!("cert list {NAME}"), &[]);
-        if list["certificates"][0]["revoked"].is_null() { Err(list.to_string()) } else { Ok(()) }
-    });
+    // The liar and one correct replica confirm it. `cert list` could hear from two others first.
+    let has_revoked = |replica| {
+        let url = format!("http://127.0.0.1:{}/v1/titles/{NAME}/certificates", fleet.bed.http(replica));
+        !curl(&fleet, &[&url]).ok()["body"][0]["revoked"].is_null()
+    };
+    assert!((1..4).any(has_revoked));
 
     let new = account.issue(&fleet, &[NAME], None);
     fleet.verify(NAME, &new);
