@@ -143,7 +143,8 @@ def kind_and_labels(value: str, function: str, file: str) -> tuple[str, list[str
     if value.startswith(f"{name}("):
         return kind_and_labels(find(rf"let {name} =.*?(Gauges::[^;]*)", function, f"closure {name}"), function, file)
     kind = find(rf"\b{name}(?::| =)[^\n]*(Counter|Histogram)", file, f"the metric type of {value}")
-    return kind.lower(), re.findall(rf'\b{name}\.get_or_create\(&\[\("(\w+)"', file)
+    labels = "".join(re.findall(rf"\b{name}\.get_or_create\(&\[(.*)", file))
+    return kind.lower(), re.findall(r'(?<!\w)\("(\w+)", ', labels)
 
 
 def metrics() -> dict[str, Metric]:
