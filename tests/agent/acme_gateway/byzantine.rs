@@ -85,7 +85,7 @@ fn a_byzantine_replica_cannot_substitute_a_certificate_delay_renewal_or_fake_a_r
     let window = curl(&fleet, &[&resource(&fleet, &format!("renewal-info/{id}"))]).ok();
     assert!(window["suggestedWindow"]["start"].as_str().unwrap() < "2999", "{window}");
     account.revoke(&fleet, &old).ok();
-    // The liar and one correct replica confirm it. `cert list` could hear from two others first.
+    // The Byzantine replica and one correct replica confirm it, so `cert list` could read from two that lag.
     let has_revoked = |replica| {
         let url = format!("http://127.0.0.1:{}/v1/titles/{NAME}/certificates", fleet.bed.http(replica));
         !curl(&fleet, &[&url]).ok()["body"][0]["revoked"].is_null()

@@ -324,7 +324,8 @@ impl Situation<'_> {
     }
 
     fn lists_only_cluster(&self) -> bool {
-        let (records, own) = (&self.seen.parent().ds, self.zone.dnskeys(|key| !key.foreign));
+        let records = &self.seen.parent().ds;
+        let own = self.zone.dnskeys(|key| !key.foreign);
         !records.is_empty() && records.iter().all(|ds| own.iter().any(|key| self.refers(ds, key)))
     }
 

@@ -113,7 +113,8 @@ fn a_first_look_advises_nothing_that_could_break_the_zone() {
 
 #[test]
 fn only_a_new_domain_gets_its_ds_record_at_once() {
-    let (zone, member) = (zone(Delegation::Public), [server("member", &[OWN])]);
+    let zone = zone(Delegation::Public);
+    let member = [server("member", &[OWN])];
     for (before, wait) in [(vec![], 0), (vec![server("other", &[])], TTL + 7), (vec![server("silent", &[])], TTL + 7)] {
         let caches = &mut Caches::default();
         next(&zone, &seen(&before, &[], &member), caches, 0);
@@ -237,7 +238,8 @@ fn the_algorithm_is_found_as_signers_write_it() {
 
 #[test]
 fn a_problem_names_the_server_of_the_parent_that_differs() {
-    let (zone, member) = (zone(Delegation::Public), [server("member", &[OWN])]);
+    let zone = zone(Delegation::Public);
+    let member = [server("member", &[OWN])];
     let secure = seen(&member, &[OWN], &member);
     for (stale, expected) in [
         (seen(&member, &[], &member), "lost its DS records at stale"),

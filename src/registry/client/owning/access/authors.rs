@@ -240,10 +240,10 @@ impl AccessList {
             keys.contains(key) || former.contains_key(key) || remaining.delegates.iter().any(|it| it.key == *key)
         };
         let lasting = grants.iter().filter(|grant| matches!(grant, Grant::Record(..) | Grant::Delegate(_)));
-        let mut doubtful = if traces.is_some() { self.with_origins(lasting) } else { Vec::new() };
-        doubtful.retain(|entry| entry.added.as_ref().is_some_and(|added| !added.by.iter().any(is_known)));
-        if !doubtful.is_empty() {
-            let list = String::from_iter(doubtful.iter().map(|entry| entry.text("")));
+        let mut by_former_keys = if traces.is_some() { self.with_origins(lasting) } else { Vec::new() };
+        by_former_keys.retain(|entry| entry.added.as_ref().is_some_and(|added| !added.by.iter().any(is_known)));
+        if !by_former_keys.is_empty() {
+            let list = String::from_iter(by_former_keys.iter().map(|entry| entry.text("")));
             tracing::warn!("former keys added these grants, which stay without --keep-own=no:\n{}", list.trim_end());
         }
         Ok(grants)
