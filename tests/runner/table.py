@@ -164,7 +164,7 @@ _ROWS = (
     rust("cluster-members", "issue", DOCS, *main("cluster::ceremony", "cluster::epochs", "cluster::founding")),
     # A new subject runs here until it has a row.
     rust("cluster", "issue", DOCS, *main("")),
-    rust("dns", "issue", CODE, *main("dns::")),
+    rust("dns", "issue", DOCS, *main("dns::")),
     rust("recovery", "issue", DOCS, *main("recovery::")),
     rust("titles-access", "issue", DOCS, *main("titles::access", "titles::keys", "titles::protection")),
     rust("titles", "issue", DOCS, *main("titles::")),
@@ -180,7 +180,7 @@ _ROWS = (
     long("ca", DOCS, *main("ca::")),
     long("cluster-epochs", DOCS, *main("cluster::epochs::")),
     long("cluster", DOCS, *main("")),
-    long("dns", CODE, *main("dns::")),
+    long("dns", DOCS, *main("dns::")),
     long("recovery", DOCS, *main("recovery::")),
     long("titles", DOCS, *main("titles::")),
     replace(
