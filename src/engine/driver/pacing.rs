@@ -26,7 +26,7 @@ pub(crate) use self::fetches::Urgency;
 pub(crate) use self::probe::Mark;
 use self::probe::Probes;
 use crate::limits::{MAX_BLOCK_REPEAT_TICKS, MAX_TRACKED_RETRIES, REPEATED_BYTES_PER_TICK};
-use torrens_core::committee::ReplicaId;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::internal::FixedBug;
 use torrens_state::message::PeerMessage;
@@ -38,6 +38,8 @@ pub(crate) struct Pacer {
     links: BTreeMap<ReplicaId, Link>,
     /// The last peer whose answer had a new block.
     supplier: Option<ReplicaId>,
+    /// The peers that have echoed a probe.
+    responsive: ReplicaSet,
 }
 
 #[derive(Default)]
@@ -131,6 +133,7 @@ impl Pacer {
         retries.retain(|_, mark| !mark.is_some_and(|mark| probes.has_passed(mark)));
         backlog.echoed(probes);
         fetches.forget_unanswered(probes);
+        self.responsive.insert(peer);
         true
     }
 
@@ -155,6 +158,13 @@ impl Pacer {
 
     pub fn probe(&mut self, peer: ReplicaId) {
         self.link(peer).probes.request();
+    }
+
+    /// Probes those of `peers` that have never echoed, and returns them.
+    pub fn probe_unresponsive(&mut self, peers: ReplicaSet) -> ReplicaSet {
+        let unresponsive = peers.difference(self.responsive);
+        unresponsive.iter().for_each(|peer| self.probe(peer));
+        unresponsive
     }
 
     /// Whether all that `peer` had sent at the first call with this `mark` has arrived.

@@ -21,7 +21,7 @@
 //!
 //! Each peer's chunks are sized to take a second or two. A peer that is late is excluded only until its answer arrives, and
 //! that answer still counts. Nothing waits for it, so a peer that trickles data holds up one chunk for [`SYNC_PATIENCE`].
-//! A peer that echoes a probe without answering is late at once.
+//! A peer that echoes a probe without answering is late at once, and one that has never echoed is not asked at first.
 //! A broken link loses only the chunk in flight, and the next link starts with the smallest size.
 //!
 //! Staged data survives a crash, and is reused for the next checkpoint if no peer retains the current one: buckets that
@@ -88,6 +88,8 @@ pub(crate) struct Sync {
     jobs: BTreeMap<ReplicaId, Job>,
     /// The bytes to request from each peer at a time.
     chunk_sizes: BTreeMap<ReplicaId, usize>,
+    /// Peers that have never echoed a probe. The caller keeps this current.
+    pub unresponsive: ReplicaSet,
     /// Peers that have sent a chunk of this state.
     answered: ReplicaSet,
     /// Peers that are excluded from this sync.
@@ -169,6 +171,7 @@ impl Sync {
             waiting: VecDeque::new(),
             jobs: BTreeMap::new(),
             chunk_sizes: BTreeMap::new(),
+            unresponsive: ReplicaSet::EMPTY,
             answered: ReplicaSet::EMPTY,
             given_up: ReplicaSet::EMPTY,
             readmitted_at: 0,

@@ -136,7 +136,9 @@ impl<H: Host> Replica<H> {
             return self.abandon_sync();
         }
         let peers = self.sync_peers();
-        let steps = self.sync.as_mut().map_or_else(Vec::new, |sync| go_on(sync, peers));
+        let Some(sync) = &mut self.sync else { return Vec::new() };
+        sync.unresponsive = self.pacer.probe_unresponsive(peers.difference(ReplicaSet::from_iter([self.peer_id])));
+        let steps = go_on(sync, peers);
         let is_refused = steps.iter().any(|step| matches!(step, Step::Adopt)) && !self.may_adopt();
         if is_refused { self.abandon_sync() } else { effects_of(steps) }
     }

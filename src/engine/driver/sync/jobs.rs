@@ -81,7 +81,7 @@ impl Sync {
         peers: ReplicaSet,
         mut has_drained: impl FnMut(ReplicaId, &mut Option<Mark>) -> bool,
     ) {
-        if peers.difference(self.given_up).iter().all(|peer| peer == self.me || self.jobs.contains_key(&peer)) {
+        if self.candidates(peers).iter().all(|peer| peer == self.me || self.jobs.contains_key(&peer)) {
             return;
         }
         for peer in peers.iter() {
@@ -134,6 +134,13 @@ impl Sync {
         self.jobs.values().any(Job::is_awaited)
     }
 
+    /// The peers that may be asked now.
+    fn candidates(&self, peers: ReplicaSet) -> ReplicaSet {
+        // A restart forgets who was late, so a peer that ignores this replica would otherwise hold up every attempt.
+        let deferred = if self.tick < SYNC_PATIENCE { self.unresponsive } else { ReplicaSet::EMPTY };
+        peers.difference(self.given_up).difference(deferred)
+    }
+
     /// Sends a request to each idle peer.
     pub fn ask(&mut self, peers: ReplicaSet) -> Vec<Step> {
         let mut steps = Vec::new();
@@ -142,7 +149,7 @@ impl Sync {
             self.jobs.iter().filter(|(_, job)| is_overtaken(job)).map(|(peer, _)| *peer).collect();
         self.jobs.retain(|peer, _| !overtaken.contains(*peer));
         self.skip_staged();
-        for peer in peers.difference(self.given_up).iter() {
+        for peer in self.candidates(peers).iter() {
             if peer == self.me || self.jobs.get(&peer).is_some_and(Job::is_awaited) {
                 continue;
             }

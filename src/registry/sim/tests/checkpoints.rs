@@ -1,6 +1,6 @@
 //! State sync in a busy cluster, and the copies of checkpoints across restarts.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use super::script::*;
@@ -11,7 +11,7 @@ use crate::operation::Act;
 use torrens_core::codec;
 use torrens_harness::world::{EventLoop, Lifecycle, Stop};
 use torrens_state::head::Head;
-use torrens_state::message::PeerMessage;
+use torrens_state::message::{PeerMessage, StatePart};
 use torrens_store::serve::tree_of;
 use torrens_store::{Batch, Durability, Local, Read, Store};
 
@@ -103,6 +103,33 @@ fn broadcasts_do_not_exclude_a_peer_from_a_state_sync() {
         cluster.run_until("the state sync has ended", |cluster| cluster.times("state sync") > 0)?;
         assert!(matches!(asked.borrow()[..], [(_, 1..)]), "{asked:?}");
         cluster.node_mut(R3).lag = 0;
+        Ok(())
+    });
+}
+
+/// The restarts come sooner than the sync's patience with one peer ends.
+#[test]
+fn a_replica_that_keeps_restarting_syncs_although_its_first_peer_ignores_it() {
+    play(cluster(calm(4, 4), false), |cluster| {
+        cluster.settle()?;
+        cluster.lose_disk(R3, false);
+        let has_asked = Rc::new(Cell::new(false));
+        let seen = Rc::clone(&has_asked);
+        // The first attempt gets no answer from any peer.
+        cluster.filter = Some(Box::new(move |from, _, message| {
+            let is_request = matches!(message, PeerMessage::StateQuery { part: StatePart::Range { .. }, .. });
+            seen.set(seen.get() || from == R3 && is_request);
+            !(from == R3 && is_request)
+        }));
+        cluster.run_until("the state sync has begun", |_| has_asked.get())?;
+        cluster.filter = Some(Box::new(|from, to, _| !(from == R3 && to == R0)));
+        for _ in 0..3 {
+            cluster.stop(R3);
+            cluster.resume(R3);
+            cluster.run_for(2000 * MS)?;
+        }
+        assert_eq!(cluster.times("state sync"), 1);
+        cluster.filter = None;
         Ok(())
     });
 }
