@@ -448,3 +448,6 @@ pub(crate) const MAX_UNLISTED_SHOWN: usize = 4096;
 
 /// Stored bytes after which a reply with typed entries, deeds or endorsements ends: about 600 ordinary entries.
 pub(crate) const MAX_EVENT_PAGE_BYTES: usize = 64 * 1024;
+
+/// How long a replica that stops waits for the threads of its DNS transports.
+pub(crate) const DNS_WORKERS_STOP_TIMEOUT: Duration = Duration::from_millis(250);

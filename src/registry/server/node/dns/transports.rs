@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::cookie_secrets;
 use crate::config::ReplicaConfig;
+use crate::limits::DNS_WORKERS_STOP_TIMEOUT;
 use crate::node::process::listeners::Streams;
 use torrens_dns::certificates::Certificates;
 use torrens_dns::{Server, https, quic, stream, tls};
@@ -72,8 +73,8 @@ impl Transports {
 impl Drop for Transports {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            // Not waited for: who drops this may be a task itself.
-            runtime.shutdown_background();
+            // AWS-LC aborts if a worker begins to use it while the process exits. Tokio forbids this wait inside a task.
+            std::thread::scope(|scope| drop(scope.spawn(|| runtime.shutdown_timeout(DNS_WORKERS_STOP_TIMEOUT))));
         }
     }
 }
