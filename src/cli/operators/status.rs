@@ -130,7 +130,9 @@ impl Args {
         checks.extend(survey.findings(None).into_iter().chain(departed.unwrap_or_default()));
         delegations::take_over(&guides, &mut checks, procedures.as_mut().ok());
         agenda.needs_former_members = unread.is_some() || delegations::may_lead_to_former(&guides, &checks);
-        sections.splice(..0, membership.ok().flatten().map(|it| it.section(agenda.needs_former_members)));
+        let membership = membership.ok().flatten();
+        let epoch = membership.as_ref().map_or(client.epoch(), Membership::epoch);
+        sections.splice(..0, membership.map(|it| it.section(agenda.needs_former_members)));
         agenda.add_decision(client, &survey).await;
         if let Ok(procedures) = &procedures {
             checks.extend_from_slice(&procedures.exposed);
@@ -169,7 +171,7 @@ impl Args {
         for section in sections {
             json[section.key] = section.json;
         }
-        json["epoch"] = json["membership"]["epoch"].as_u64().unwrap_or(client.epoch()).into();
+        json["epoch"] = epoch.into();
         Ok(Report::accepted(text, json))
     }
 }

@@ -10,7 +10,8 @@ use serde_json::json;
 use x509_cert::der::DateTime;
 
 use crate::cli::support::cluster::{CLUSTER_FILE, predecessor_file, public_key, trust_file};
-use crate::cli::support::deeds::{self, Source};
+use crate::cli::support::deeds::{self, Verdict};
+use crate::cli::support::denial::Denial;
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::receipt::{KeyAge, offline_client, report_with_records, warn_of_replacement};
 use crate::limits::MAX_RECEIPT;
@@ -98,30 +99,28 @@ impl Args {
         let predecessors = self.predecessor.iter().map(|file| Cluster::load(file)).collect::<Result<Vec<_>, _>>()?;
         let clusters = Vec::from_iter([cluster].into_iter().chain(&predecessors));
         if self.from.is_empty() {
-            let why = "anybody can write a deed, so it proves nothing without --from and an earlier owner's key";
+            let message = format!(
+                "cannot verify {}: anybody can write a deed, so it proves nothing without --from and an earlier owner's key",
+                self.file.display()
+            );
             return Ok(match deed.examine(&Vec::from_iter(clusters.iter().map(|it| it.network)), None) {
-                Ok(found) => deeds::with_steps(signed::unproven(&self.file, why), &found, Source::File),
-                Err(error) => Report::refused("unproven", &error.to_string()),
+                Ok(found) => deeds::report(&found, Verdict::Refused(Denial::new("unproven", &message))),
+                Err(error) => deeds::invalid(&error),
             });
         }
         let keys = deeds::key_set(&self.from, self.threshold, "--threshold")?;
         let from = Quorum::from(&keys);
         Ok(match deed.verify(&clusters, keys.keys(), keys.needed()) {
-            Ok(found) => {
-                let others = if found.reaches_all_keys { "" } else { " The lock and recovery keys are not proven." };
-                let text =
-                    format!("Verified: signatures lead from {from} to the owners {}.{others}\n", found.keys.owners());
-                deeds::with_steps(Report::accepted(text, json!({ "result": "proven" })), &found, Source::File)
-            }
+            Ok(found) => deeds::report(&found, Verdict::Proven { from }),
             Err(DeedError::NoChain(found)) => {
                 let message = format!(
                     "no unbroken chain of signatures leads from {from} to the current owners of {} This does not prove a \
                      forgery: see docs/owners/deeds.md#if-no-chain-is-found",
                     found.name
                 );
-                deeds::with_steps(Report::refused("not-shown", &message), &found, Source::File)
+                deeds::report(&found, Verdict::Refused(Denial::new("not-shown", &message)))
             }
-            Err(error) => Report::refused("unproven", &error.to_string()),
+            Err(error) => deeds::invalid(&error),
         })
     }
 

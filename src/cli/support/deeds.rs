@@ -1,13 +1,16 @@
 //! Presents what a deed proves, and what only its source says.
 
-use serde_json::json;
+use std::fmt;
 
-use super::output::{Failure, Report, date};
+use serde::Serialize;
+
+use super::denial::Denial;
+use super::output::{Exit, Failure, Report, date};
 use torrens_client::internal::deeds::{Caveat, StepKind, StepReport};
 use torrens_client::{DeedError, DeedReport};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::protection::KeySet;
-use torrens_registry::internal::signed::Parties;
+use torrens_registry::internal::signed::{Parties, Quorum};
 
 /// Keys that the user named. The threshold of several has no default, because a guess would be signed or trusted.
 pub fn key_set(keys: &[PublicKey], threshold: Option<u8>, option: &str) -> Result<KeySet, Failure> {
@@ -16,54 +19,76 @@ pub fn key_set(keys: &[PublicKey], threshold: Option<u8>, option: &str) -> Resul
     KeySet::new(threshold, keys.to_vec()).map_err(|fault| Failure::Usage(fault.to_string()))
 }
 
-/// Who has supplied the parts of a deed that no owner signed.
-#[derive(Clone, Copy)]
-pub enum Source {
-    Cluster,
-    File,
+/// What a command has found out about a deed.
+#[derive(Serialize)]
+#[serde(tag = "result", rename_all = "lowercase")]
+pub enum Verdict {
+    /// The cluster has just supplied the deed. Nothing is verified about its first signers.
+    #[serde(rename = "valid")]
+    Fetched,
+    /// Signatures lead from keys that the user named to the owners.
+    Proven {
+        #[serde(skip)]
+        from: Quorum,
+    },
+    #[serde(untagged)]
+    Refused(Denial),
 }
 
-impl Source {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Cluster => "the cluster",
-            Self::File => "this file",
+#[derive(Serialize)]
+#[serde(tag = "of", rename = "deed")]
+struct Examination<'a> {
+    #[serde(flatten)]
+    verdict: Verdict,
+    #[serde(flatten)]
+    deed: &'a DeedReport,
+}
+
+impl fmt::Display for Examination<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { verdict, deed } = self;
+        let source = if matches!(verdict, Verdict::Fetched) { "the cluster" } else { "this file" };
+        writeln!(f, "Deed of {}", deed.name)?;
+        if deed.omitted > 0 {
+            writeln!(f, "{} earlier steps are not in this file.", deed.omitted)?;
+        }
+        for (number, step) in (1..).zip(&deed.steps) {
+            f.write_str(&describe(number, step, source))?;
+        }
+        writeln!(
+            f,
+            "\nOnly {source} says when each step took effect, that none is missing, and that nothing came later."
+        )?;
+        if deed.steps.last().is_none_or(|last| last.empowered != deed.keys) {
+            writeln!(f, "Only {source} says that the keys are now: {}", in_words(&deed.keys))?;
+        }
+        let owners = deed.keys.owners();
+        match verdict {
+            Verdict::Fetched if deed.reaches_owners => writeln!(
+                f,
+                "The last chain leads to the owners {owners}. The cluster could have invented its start: to rule that out, verify with --from."
+            ),
+            Verdict::Fetched => {
+                writeln!(f, "No chain leads to the current owners. They can start one with `torrens title declare`.")
+            }
+            Verdict::Proven { from } => {
+                let others = if deed.reaches_all_keys { "" } else { " The lock and recovery keys are not proven." };
+                writeln!(f, "Verified: signatures lead from {from} to the owners {owners}.{others}")
+            }
+            Verdict::Refused(denial) => f.write_str(&denial.text()),
         }
     }
 }
 
-/// The report of a deed that the cluster has just supplied. It verifies nothing about the first signers.
-pub fn fetched(result: Result<DeedReport, DeedError>) -> Report {
-    let deed = match result {
-        Ok(deed) => deed,
-        Err(error) => return Report::refused("unproven", &error.to_string()),
-    };
-    let verdict = match deed.reaches_owners {
-        true => format!(
-            "The last chain leads to the owners {}. The cluster could have invented its start: to rule that out, verify with --from.\n",
-            deed.keys.owners()
-        ),
-        false => "No chain leads to the current owners. They can start one with `torrens title declare`.\n".into(),
-    };
-    with_steps(Report::accepted(verdict, json!({ "result": "valid" })), &deed, Source::Cluster)
+/// The deed's steps, followed by the verdict.
+pub fn report(deed: &DeedReport, verdict: Verdict) -> Report {
+    let exit = if matches!(verdict, Verdict::Refused(_)) { Exit::Refused } else { Exit::Accepted };
+    Report::of(exit, &Examination { verdict, deed })
 }
 
-/// Puts the deed's steps before a verdict.
-pub fn with_steps(mut verdict: Report, deed: &DeedReport, source: Source) -> Report {
-    let who = source.name();
-    let mut text = format!("Deed of {}\n", deed.name);
-    if deed.omitted > 0 {
-        text += &format!("{} earlier steps are not in this file.\n", deed.omitted);
-    }
-    text.extend((1..).zip(&deed.steps).map(|(number, step)| describe(number, step, who)));
-    text +=
-        &format!("\nOnly {who} says when each step took effect, that none is missing, and that nothing came later.\n");
-    if deed.steps.last().is_none_or(|last| last.empowered != deed.keys) {
-        text += &format!("Only {who} says that the keys are now: {}\n", in_words(&deed.keys));
-    }
-    verdict.text.insert_str(0, &text);
-    verdict.json["of"] = "deed".into();
-    verdict.with_fields(deed)
+/// The report of a deed that has a false or damaged step.
+pub fn invalid(error: &DeedError) -> Report {
+    Report::refused("unproven", &error.to_string())
 }
 
 fn describe(number: usize, step: &StepReport, who: &str) -> String {

@@ -28,6 +28,10 @@ impl Membership {
         Ok(Some(Self { report, has_taken_over }))
     }
 
+    pub fn epoch(&self) -> u64 {
+        self.report.epoch
+    }
+
     /// `is_delegated` is whether resolvers may still be sent to a former member.
     pub fn section(self, is_delegated: bool) -> Section {
         let advice = match (self.has_taken_over, is_delegated) {

@@ -130,7 +130,10 @@ async fn write_deed(client: &Client, name: &Name, out: &Path) -> Result<Report, 
         };
     };
     file.finish(&format!("{:#}\n", serde_json::json!(deed)))?;
-    let mut report = deeds::fetched(deed.examine(&[client.anchor().network], None));
+    let mut report = match deed.examine(&[client.anchor().network], None) {
+        Ok(found) => deeds::report(&found, deeds::Verdict::Fetched),
+        Err(error) => deeds::invalid(&error),
+    };
     let out = out.display();
     report.text += &format!(
         "Wrote the deed to {out}. To verify it from a key that you trust:\n  torrens verify {out} --from PUBKEY\n"

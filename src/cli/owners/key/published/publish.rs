@@ -55,6 +55,12 @@ pub struct Args {
     mode: Mode,
 }
 
+#[derive(serde::Serialize)]
+struct Vouching {
+    /// Whether signed pins admit the keys.
+    signed: bool,
+}
+
 impl Args {
     pub async fn run(&self) -> Result<Report, EditError> {
         if self.port.is_some() && self.purpose != Purpose::Tls {
@@ -82,7 +88,7 @@ impl Args {
         let signs = edit.endorsement().is_some();
         let mut report = self.mode.run(&owner, Ok(edit), |applied| applied.report(&next)).await?;
         if report.exit == Exit::Accepted {
-            report.json["signed"] = is_signed.into();
+            report = report.with_fields(&Vouching { signed: is_signed });
             if signs && self.mode.dry_run {
                 report.text.insert_str(0, "The owners would vouch for these keys to signed pins.\n");
             }
