@@ -80,10 +80,7 @@ pub fn leftovers(home: &Path) -> Vec<String> {
         } else {
             return None;
         };
-        Some(format!(
-            "{} {advice} and in backups (docs/operators/upgrades.md, \"Erase the founding secrets\")",
-            path.display()
-        ))
+        Some(format!("{} {advice} and in backups (docs/operators/founding-secrets.md)", path.display()))
     };
     paths.iter().filter_map(warning).collect()
 }
