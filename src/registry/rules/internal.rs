@@ -39,7 +39,7 @@ pub mod access {
     pub use crate::directory::access::grant::{Access, Difference, Grant, GrantId, Record, RecordKind};
     pub use crate::directory::access::request::{AccessRequest, Condition, Removal};
     pub use crate::directory::access::store::{ACCESS_ROWS, EndedAccess, RemovedGrants};
-    pub use crate::directory::access::withdrawn::GrantTag;
+    pub use crate::directory::access::withdrawn::{GrantTag, Withdrawal};
 }
 
 /// What signed pins and deeds verify.

@@ -35,33 +35,6 @@ fn run(future: impl Future<Output = Result<(), Error>> + Send) {
 }
 
 #[test]
-fn an_overtaken_acceptance_warns_of_consents_that_it_did_not_see() {
-    let scene = Scene::start("");
-    let (client, _, [_, bob, _]) = open(&scene);
-    for is_overtaken in [false, true] {
-        let setup = [
-            "title protect NAME --key a.key --key c.key --recovery c.key",
-            "title transfer NAME --key a.key --key c.key --to b.key",
-        ];
-        let title = scene.title(&is_overtaken.to_string(), &setup);
-        let log = scene.bed.file("log");
-        let _log = tracing::subscriber::set_default(
-            tracing_subscriber::fmt().with_writer(fs::File::create(&log).unwrap()).finish(),
-        );
-        tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let name = Name::parse(&format!("{}.", title.name), None).unwrap();
-            let mut acceptance = client.owner(&name, &[&bob]).accept(None, false).await.unwrap();
-            acceptance.prepare().await.unwrap();
-            if is_overtaken {
-                title.all(&["title add NAME --key a.key 'www A 192.0.2.1'"]);
-            }
-            acceptance.submit().await.unwrap();
-        });
-        assert_eq!(fs::read_to_string(log).unwrap().contains("ACME consent"), is_overtaken);
-    }
-}
-
-#[test]
 fn a_program_manages_a_name_with_typed_requests() {
     let scene = Scene::start("");
     let (client, name, [alice, bob, new]) = open(&scene);

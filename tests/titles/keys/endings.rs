@@ -35,6 +35,60 @@ fn a_removed_login_key_returns_only_on_purpose() {
 }
 
 #[test]
+fn one_operation_withdraws_a_login_key_and_makes_the_other_changes() {
+    let bed = testbed();
+    for name in ["bob", "tool"] {
+        bed.key(name);
+    }
+    let [old, new] = ["old", "new"].map(|name| ssh_key(bed.folder.path(), name, "ed25519"));
+    let [old, new] = [old, new].map(|key| format!("_ssh-user 300 TXT \"{key}\""));
+    let alias = "www 300 CNAME host.example.org.";
+    let edit =
+        |command: &str, records: &[&str]| bed.run_with(&format!("title {command} {ALICE} --key alice.key"), records);
+    let show = || bed.json(&format!("title show {ALICE}"), &[])["title"].take();
+    as_alice(&bed, "title protect", "--owner alice.key --owner bob.key --threshold 1").ok();
+    for (command, is_draft, has_delegate) in
+        [("undo", false, false), ("remove", true, false), ("undo", true, false), ("undo", false, true)]
+    {
+        if has_delegate {
+            as_alice(&bed, "title protect", "--delegate tool.key=@").ok();
+        }
+        edit("set --delete www CNAME", &[&old, "@ 300 A 192.0.2.1", "ttl 300 TXT a", "gone 300 TXT a"]).ok();
+        let before = show();
+        let changes = [new.as_str(), alias, "@ 300 A 192.0.2.2", "ttl 60 TXT a"];
+        edit("set --apply-access --delete gone TXT", &changes).ok();
+        let sequence = show()["sequence"].as_u64().unwrap();
+
+        let records: &[&str] = if command == "undo" { &[] } else { &[&new, alias] };
+        if is_draft {
+            let draft = edit(&format!("{command} --cosigner bob.key"), records).ok();
+            fs::write(bed.file("draft"), draft).unwrap();
+            bed.run("title sign draft --key bob.key --yes").ok();
+        } else {
+            edit(command, records).ok();
+        }
+        let after = show();
+        assert_eq!(after["sequence"], sequence + 1, "{command} {is_draft}");
+        if command == "undo" {
+            let others = |title: &serde_json::Value| {
+                let records = title["records"].as_array().unwrap().iter().map(ToString::to_string);
+                Vec::from_iter(records.filter(|record| !record.contains("_ssh-user")))
+            };
+            assert_eq!(others(&after), others(&before));
+        }
+        edit("add", &[&new]).refused("changes-access");
+        edit("add", &[alias]).ok();
+    }
+
+    // The report names the DS record that goes with its delegation.
+    as_alice(&bed, "title protect", "--no-delegates").ok();
+    let cut = "sub NS ns.example.org.";
+    edit("add", &[cut, &format!("sub DS 1 15 2 {}", "0".repeat(64))]).ok();
+    edit("add --apply-access", &[&new]).ok();
+    assert!(edit("remove", &[&new, cut]).ok().contains(" DS "));
+}
+
+#[test]
 fn a_sale_withdraws_the_sellers_consent() {
     let bed = testbed();
     bed.key("bob");

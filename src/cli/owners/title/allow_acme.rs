@@ -7,7 +7,6 @@ use crate::cli::support::edit;
 use crate::cli::support::operation::{OwnerArgs, missing_title};
 use crate::cli::support::output::{Failure, Report};
 use torrens_client::Client;
-use torrens_client::edit::Edit;
 use torrens_client::input::{self, InputError};
 use torrens_registry::ca::acme::consent::Record;
 use torrens_registry::ca::acme::{Account, account, consent};
@@ -114,7 +113,6 @@ impl Args {
         };
         let next = format!("The account {account} {may} for {} and its subdomains.\n", owner.name);
         let input = edit::exchange(&owner.name, &existing, &added);
-        let input = input.map(|input| if self.remove { input.map(Edit::withdrawing) } else { input });
         self.mode.run(&owner, input, |applied| applied.report(&next)).await
     }
 }

@@ -26,7 +26,7 @@ use torrens_client::owner::Entry;
 use torrens_client::report::TitleReport;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::rules::WITH_ACCESS_HISTORY;
-use torrens_registry::internal::access::GrantTag;
+use torrens_registry::internal::access::{GrantTag, Withdrawal};
 use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::internal::Lint;
 use torrens_zone::name::Name;
@@ -319,10 +319,6 @@ impl<'a> Run<'a> {
             done => done,
         };
         self.journal.complete(*agreed_time);
-        // One operation cannot withdraw some records and merely change others.
-        if self.input.ends_access && !grants::only_end_access(&self.effects) {
-            owner.api().list_as_withdrawn(grants::ended(&self.effects)).await;
-        }
         Ok(outcome)
     }
 
@@ -348,11 +344,6 @@ impl<'a> Run<'a> {
                 plan.warnings.push(earlier.clone());
             }
         }
-        let is_mixed = !grants::only_end_access(&plan.effects) && !grants::ended(&plan.effects).is_empty();
-        if edit.ends_access && is_mixed && !owner.cosigners.is_empty() {
-            let message = "a draft lists the access that it ends as withdrawn only if it changes nothing else";
-            plan.warnings.push(Notice::new("not-withdrawn", message));
-        }
         let plan = self.plan.insert(plan);
         if let Some(load) = &edit.load {
             load.check(&owner.client, plan).await?;
@@ -370,18 +361,20 @@ impl<'a> Run<'a> {
             self.journal.intend(plan.effects.clone(), edit.reversal.as_ref().map(|reversal| reversal.steps.clone()));
         }
         let View { title, agreed_time, records } = &plan.view;
-        let places = plan.changes.iter().map(RecordChange::place);
-        let places = places.filter(|it| title.protection.is_some() || GrantTag::applies_to(&it.0, it.1));
-        let existing = places.filter_map(|place| records.get_key_value(&place));
-        let before: Option<_> =
-            existing.map(|(place, stored)| Some((place.clone(), stored.to_rrset(place).ok()?))).collect();
-        let mut next = Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before.unwrap_or_default());
+        let places = || plan.changes.iter().map(RecordChange::place);
+        let withdrawal = edit.edit.withdrawal();
+        let withdraws = places().any(|(name, rtype)| withdrawal.covers(&name, rtype));
+        let needed = places().filter(|it| withdraws || title.protection.is_some() || GrantTag::applies_to(&it.0, it.1));
+        let existing = needed.filter_map(|place| records.get_key_value(&place));
+        let before: Result<_, _> =
+            existing.map(|(place, stored)| stored.to_rrset(place).map(|rrset| (place.clone(), rrset))).collect();
+        let before = if withdrawal == Withdrawal::Personal && withdraws { before? } else { before.unwrap_or_default() };
+        let mut next = Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before);
         for step in edit.changes().filter(|_| names_absent) {
             let rrset = Verb::Add.apply(next.before.remove(&step.place()), step.clone());
             next.before.extend(rrset.map(|rrset| (step.place(), rrset)));
         }
         next.intent = edit.intent();
-        next.withdraws = edit.ends_access && grants::only_end_access(&plan.effects);
         next.is_costly |= records.len() as u64 > SMALL_TITLE && context.prefix.is_none();
         Ok(next)
     }

@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use super::diff::{Effect, Effects, abridged};
+use super::diff::{Effect, abridged};
 use super::records::{Place, Stored};
 use torrens_client::internal::keys::KeyRecord;
-use torrens_registry::internal::access::{Record, RecordKind};
+use torrens_registry::internal::access::RecordKind;
 
 /// What the records of an RRset grant, if anything.
 pub(super) fn kind((name, rtype): &Place) -> Option<RecordKind> {
@@ -23,32 +23,6 @@ pub(super) fn command(kind: RecordKind) -> &'static str {
         _ if kind.is_published_key() => "key publish",
         _ => "title add --apply-access",
     }
-}
-
-/// Whether deleting such a record ends somebody's access. Tools rotate the other grants by deleting them.
-fn is_personal(place: &Place) -> bool {
-    matches!(kind(place), Some(RecordKind::Login | RecordKind::SigningKey | RecordKind::Consent))
-}
-
-/// Whether the effects do nothing but delete login keys, signing keys and consents.
-pub(super) fn only_end_access(effects: &Effects) -> bool {
-    let is_removal = |Effect { before, after }: &Effect| {
-        let keeps_ttl = before.as_ref().zip(after.as_ref()).is_none_or(|(before, after)| before.ttl == after.ttl);
-        keeps_ttl && only_in(after.as_ref(), before.as_ref()).next().is_none()
-    };
-    !effects.is_empty() && effects.iter().all(|(place, effect)| is_personal(place) && is_removal(effect))
-}
-
-/// The login keys, signing keys and consents that the effects delete.
-pub(super) fn ended(effects: &Effects) -> Vec<Record> {
-    let mut records = Vec::new();
-    for (place, Effect { before, after }) in effects.iter().filter(|(place, _)| is_personal(place)) {
-        let deleted = Stored { ttl: 0, data: only_in(before.as_ref(), after.as_ref()).cloned().collect() };
-        let Ok(rrset) = deleted.to_rrset(place) else { continue };
-        let record = |rdata: &Vec<u8>| Record { name: place.0.clone(), rtype: place.1, rdata: rdata.clone() };
-        records.extend(rrset.rdatas().iter().map(record));
-    }
-    records
 }
 
 /// A description of each grant that is added or removed. A new TTL is neither.

@@ -66,8 +66,6 @@ pub struct Input {
     selection: Option<Vec<u8>>,
     /// Whether a record to remove may be gone already.
     ignores_absent: bool,
-    /// Whether the login keys, signing keys and consents that it deletes are to be listed as withdrawn.
-    ends_access: bool,
     /// Whether to ask at a terminal before withdrawn access is restored.
     asks_to_restore: bool,
     /// The RRsets that stay as they are, because the edit would restore withdrawn grants in them.

@@ -17,6 +17,7 @@ use torrens_client::edit::Edit;
 use torrens_client::internal::edit::DEFAULT_TTL;
 use torrens_client::shell::shell_word;
 use torrens_registry::directory::quota::Quota;
+use torrens_registry::internal::access::Withdrawal;
 use torrens_zone::confusable;
 use torrens_zone::internal::{
     AUTOMATIC_TTL, AUTOMATIC_TTL_SECONDS, FileQuota, FindingKind, Location, OwnerRecords, ReadRrset, Rejected,
@@ -93,7 +94,9 @@ impl Input {
                 return Err(locate(Denial::new("bad-record", &message), Some(&Location { input, line: 1 })).into());
             }
         }
-        self.ends_access |= !lines.is_empty();
+        if !lines.is_empty() {
+            self.edit = self.edit.withdrawing(Withdrawal::Personal);
+        }
         // Advice on how to write a record is of no use for one that is being removed.
         let rrsets = self.accept(OwnerRecords {
             warnings: Findings::default(),

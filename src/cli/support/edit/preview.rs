@@ -150,8 +150,11 @@ impl Preview {
             let message = format!("skipped the change to {name} {rtype}, which would restore withdrawn access");
             warnings.extend(wanted.remove(place).map(|_| Notice::new("access-skipped", message).about(name)));
         }
+        // The owners' withdrawal is a removal request, for which replicas delete such DS records in any case.
+        let withdraws = wanted.keys().any(|(name, rtype)| input.edit.withdrawal().covers(name, *rtype))
+            && check::delegated(title, signers).is_none();
         // A delegated key could otherwise keep the owners from deleting NS records, by adding a DS record.
-        if version >= WITH_ACCESS_CONTROL && check::overrules_delegates(title, signers) {
+        if version >= WITH_ACCESS_CONTROL && (withdraws || check::overrules_delegates(title, signers)) {
             let cuts = wanted.iter().filter(|((_, rtype), rrset)| *rtype == Rtype::NS && rrset.is_none());
             let orphans: Vec<Place> = cuts.map(|((name, _), _)| (name.clone(), Rtype::DS)).collect();
             for place in orphans.into_iter().filter(|place| current.contains_key(place)) {

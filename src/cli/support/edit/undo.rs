@@ -15,6 +15,7 @@ use crate::cli::support::operation::Session;
 use torrens_client::Client;
 use torrens_client::edit::Edit;
 use torrens_core::time::Timestamp;
+use torrens_registry::internal::access::Withdrawal;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
 
@@ -129,7 +130,7 @@ pub(super) fn reverse(journal: &Journal, current: &Records, target: Target, forc
             None => edit.delete(place.0, place.1),
         };
     }
-    Ok(Input { reversal: Some(reversal), ends_access: true, warnings, ..edit.into() })
+    Ok(Input { reversal: Some(reversal), warnings, ..edit.withdrawing(Withdrawal::Personal).into() })
 }
 
 /// The steps to revert, oldest first.

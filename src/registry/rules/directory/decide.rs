@@ -36,6 +36,7 @@ use super::access::consents::{Cause, RemovedConsents};
 use super::access::details::Fact;
 use super::access::request::AccessRequest;
 use super::access::store::AccessChange;
+use super::access::withdrawn::Withdrawal;
 use super::apply::{CertificateRequest, Change, Revocation};
 use super::delays::Delays;
 use super::frozen_text;
@@ -48,8 +49,8 @@ use super::rejection::Rejection;
 use super::rrsets::{Edits, Rrsets, edited_names, is_consent};
 use super::rules::{
     NEWEST, WITH_ACCESS_CONTROL, WITH_ACME, WITH_CHALLENGES, WITH_CLASSLESS_TITLES, WITH_DELAYS, WITH_LARGE_TITLES,
-    WITH_OWNER_SIGNATURES, WITH_PAID_READS, WITH_PASSKEY_ORIGINS, WITH_PORTABLE_RECORDS, WITH_RDATA_CASE,
-    WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
+    WITH_OWNER_SIGNATURES, WITH_PAID_READS, WITH_PASSKEY_ORIGINS, WITH_PERSONAL_WITHDRAWALS, WITH_PORTABLE_RECORDS,
+    WITH_RDATA_CASE, WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
 };
 use super::safeguards::is_subset;
 use super::signed_forms::{Endorsement, Naming};
@@ -306,7 +307,8 @@ impl Step<'_> {
             let places: Vec<_> = changes.iter().map(RecordChange::place).collect();
             access = self.note(&next, &places, is_decision(like) && *action != Action::Renew);
             access.thefts = changes.is_empty().then(|| self.check_pending(&next, &event, theft)).transpose()?;
-            access.blocked = matches!(action, Action::Accept | Action::AcceptWithCertificates).then(Vec::new);
+            let is_sale = matches!(action, Action::Accept | Action::AcceptWithCertificates);
+            access.blocked = is_sale.then(Vec::new);
             let swept = || edited.iter().map(|at| (at.clone(), Rtype::TXT)).collect();
             let (places, cause) = match (revocation, theft) {
                 (None, _) => (places, Cause::Edit),
@@ -317,7 +319,11 @@ impl Step<'_> {
                 Some(_) => Some(RemovedConsents::default()),
                 None => directory.consents_removed_by((title, &next), &places, cause),
             };
-            access.withdraws = cause == Cause::Theft;
+            if cause == Cause::Theft {
+                access.withdrawal = Withdrawal::All;
+            } else if is_sale && context.rules >= WITH_PERSONAL_WITHDRAWALS {
+                access.withdrawal = Withdrawal::Personal;
+            }
             access.facts.extend(theft.map(|_| Fact::TheftReported));
             let completes = matches!(action, Action::Complete | Action::CompleteWithCertificates);
             access.facts.extend(completes.then_some(Fact::RequestCompleted));

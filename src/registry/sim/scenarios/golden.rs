@@ -375,6 +375,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     subtree::subtree(&mut log);
     signatures::signatures(&mut log);
     deeds::deeds(&mut log);
+    access::withdrawals(&mut log);
     proposals::algorithm_14(&mut log);
     (Genesis::clone(&log.fixture.genesis), log.steps)
 }

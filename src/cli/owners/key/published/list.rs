@@ -11,6 +11,7 @@ use crate::cli::support::output::{Failure, Report, table};
 use torrens_client::Client;
 use torrens_client::edit::Edit;
 use torrens_client::internal::keys::{KeyRecord, Purpose, Slot};
+use torrens_registry::internal::access::Withdrawal;
 use torrens_registry::internal::signed::Quorum;
 use torrens_zone::name::Name;
 
@@ -82,7 +83,9 @@ impl Inventory {
     /// The edit that deletes their RRsets.
     pub fn deletion(&self) -> Edit {
         let places: BTreeSet<_> = self.0.iter().map(|record| (record.slot.owner.clone(), record.rtype)).collect();
-        places.into_iter().fold(Edit::default().withdrawing(), |edit, (owner, rtype)| edit.delete(owner, rtype))
+        places
+            .into_iter()
+            .fold(Edit::default().withdrawing(Withdrawal::All), |edit, (owner, rtype)| edit.delete(owner, rtype))
     }
 
     /// The two records of a host key share a row.

@@ -11,6 +11,7 @@ use crate::cli::support::output::{Failure, Report};
 use torrens_client::edit::Edit;
 use torrens_client::internal::keys::{Fingerprint, Key, KeyRecord, Purpose, Slot};
 use torrens_client::internal::some_of;
+use torrens_registry::internal::access::Withdrawal;
 use torrens_zone::prefix::Titles;
 use torrens_zone::rdata::rdata_to_text;
 use torrens_zone::rrset::Rrset;
@@ -118,7 +119,7 @@ impl Args {
         let edit = if self.all {
             Inventory(selected).deletion()
         } else {
-            selected.into_iter().fold(Edit::default().withdrawing(), remove)
+            selected.into_iter().fold(Edit::default().withdrawing(Withdrawal::All), remove)
         };
         let keys = Vec::from_iter(wanted.iter().filter_map(|key| Some(key.fingerprints.first()?.to_string())));
         let selection = (&self.owner.name, self.purpose.map(Purpose::as_str), self.port, self.subdomains, keys);

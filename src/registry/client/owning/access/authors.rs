@@ -237,7 +237,9 @@ impl AccessList {
         });
         // A removed owner may have held such a key, at a time when it sufficed.
         let is_known = |key: &PublicKey| {
-            keys.contains(key) || former.contains_key(key) || remaining.delegates.iter().any(|it| it.key == *key)
+            remaining.owners.keys().contains(key)
+                || former.get(key).is_some_and(|(party, _)| *party == Party::Owners)
+                || remaining.delegates.iter().any(|it| it.key == *key)
         };
         let lasting = grants.iter().filter(|grant| matches!(grant, Grant::Record(..) | Grant::Delegate(_)));
         let mut by_former_keys = if traces.is_some() { self.with_origins(lasting) } else { Vec::new() };

@@ -235,10 +235,6 @@ impl AccessList {
         records.chain(certificates.map(|(serial, _)| Grant::Certificate(*serial))).collect()
     }
 
-    pub(crate) fn consents(&self) -> Vec<Record> {
-        self.records.iter().filter(|(kind, _)| *kind == RecordKind::Consent).map(|(_, it)| it.clone()).collect()
-    }
-
     /// Describes grants of this list, grouped by kind.
     pub fn entries<'a>(&self, grants: impl IntoIterator<Item = &'a Grant>) -> Vec<Entry> {
         let mut entries: Vec<Entry> = grants.into_iter().map(|grant| self.entry(grant)).collect();

@@ -12,14 +12,14 @@
 use std::time::Duration;
 
 use super::batches::ONE_OPERATION;
-use super::records::removed;
+use super::records::{added, removed};
 use crate::came_too_late;
 use crate::limits::{CONFLICT_BACKOFF, MAX_STRICT_TRIES, MAX_UPDATE_TRIES};
 use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY, WITH_STRICT_SUCCESSION};
 use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::{AccessRequest, Condition, Removal};
+use torrens_registry::internal::access::{AccessRequest, Condition, Removal, Withdrawal};
 use torrens_registry::internal::strictly_after;
 use torrens_zone::rrset::Rtype;
 
@@ -46,8 +46,7 @@ pub struct Attempts {
     pub(super) conflicts: usize,
     /// Whether the title may have delegated keys.
     pub(super) has_delegates: bool,
-    /// Whether the edit ends access on purpose, so that replicas are to list its grants as withdrawn.
-    pub(super) withdraws: bool,
+    pub(super) withdrawal: Withdrawal,
     is_draft: bool,
     /// Whether the last attempt was a removal that a delegated key can obstruct: see [`deletes_cut`].
     can_be_obstructed: bool,
@@ -61,7 +60,7 @@ impl Attempts {
             max_bytes: ONE_OPERATION,
             conflicts: 0,
             has_delegates: true,
-            withdraws: false,
+            withdrawal: Withdrawal::None,
             is_draft,
             can_be_obstructed: false,
         }
@@ -71,7 +70,7 @@ impl Attempts {
     /// replicas will keep it from overwriting a concurrent change.
     pub fn bind(&mut self, operation: &mut Operation, intent: Intent, before: &Records) -> bool {
         let Action::Set { changes } = &operation.action else { return true };
-        let withdraws = self.withdraws && self.version >= WITH_ACCESS_HISTORY;
+        let withdraws = self.withdrawal != Withdrawal::None && self.version >= WITH_ACCESS_HISTORY;
         let is_removal = withdraws || intent == Intent::Removal && self.has_delegates;
         self.can_be_obstructed = is_removal && self.conflicts == 0 && changes.iter().any(deletes_cut);
         let records = || Vec::from_iter(changes.iter().flat_map(|change| removed(change, before)));
@@ -89,16 +88,19 @@ impl Attempts {
             && let records = records()
             && !records.is_empty()
         {
-            let mut removal =
-                if withdraws { Removal::withdrawal(records) } else { Removal { records, ..Removal::default() } };
-            // The withdrawal of whole RRsets must not leave what a delegated key adds meanwhile.
-            if intent != Intent::Removal && self.has_delegates {
-                let rrsets = changes.iter().filter_map(|change| before.get_key_value(&change.place()));
-                removal.conditions =
-                    rrsets.map(|(at, old)| Condition::Equal(at.0.clone(), at.1, old.rdatas().to_vec())).collect();
+            let mut removal = Removal { records, ..Removal::default() };
+            if intent != Intent::Removal {
+                for change in changes {
+                    restate(change, before, self.has_delegates, &mut removal);
+                }
+            }
+            if withdraws {
+                removal = removal.marked(self.withdrawal);
             }
             let action = AccessRequest::Remove(removal).to_action();
-            if matches!(&action, Action::Set { changes } if staged::size(changes) <= self.max_bytes) {
+            // The edit loop refuses an oversized edit of this kind. It must not refuse to end a delegate's many keys.
+            let must_list = withdraws && self.withdrawal == Withdrawal::Personal;
+            if must_list || size(&action) <= self.max_bytes {
                 operation.action = action;
             } else if withdraws {
                 tracing::warn!(
@@ -116,6 +118,30 @@ impl Attempts {
         self.conflicts += 1;
         let is_obstructed = code == "delegation-conflict" && self.can_be_obstructed;
         (came_too_late(code) || is_obstructed) && !self.is_draft && self.conflicts < MAX_UPDATE_TRIES
+    }
+}
+
+pub(super) fn size(action: &Action) -> usize {
+    if let Action::Set { changes } = action { staged::size(changes) } else { 0 }
+}
+
+/// Adds to `removal` what `change` does besides deleting records, so that one operation both withdraws and edits.
+fn restate(change: &RecordChange, before: &Records, has_delegates: bool, removal: &mut Removal) {
+    let (name, rtype) = change.place();
+    let old = before.get(&change.place());
+    if let RecordChange::Put { rrset, .. } = change {
+        let replaced_ttl = old.map(|old| old.ttl).filter(|ttl| *ttl != rrset.ttl);
+        removal.replaced_ttls.extend(replaced_ttl.map(|ttl| (name.clone(), rtype, ttl)));
+        if replaced_ttl.is_some() || !added(change, before).is_empty() {
+            removal.added.push((name.clone(), rrset.clone()));
+        }
+    }
+    // Replacing a whole RRset must not leave what a delegated key adds meanwhile.
+    if has_delegates {
+        removal.conditions.push(match old {
+            Some(old) => Condition::Equal(name, rtype, old.rdatas().to_vec()),
+            None => Condition::Absent(name, Some(rtype)),
+        });
     }
 }
 
@@ -168,11 +194,12 @@ mod tests {
             (18, "draft", 0, &delete, "set"),
             (18, "draft", 0, &subset, "set"),
             (18, "draft", 0, &replace, "set"),
-            (18, "", 0, &remove.clone().withdrawing(), "remove 1"),
+            (18, "", 0, &remove.clone().withdrawing(Withdrawal::All), "remove 1"),
             (19, "", 0, &remove, "remove 1"),
-            (19, "", 0, &delete.clone().withdrawing(), "remove if unchanged"),
-            (19, "", 0, &remove.clone().withdrawing(), "remove 1"),
-            (18, "draft", 0, &delete.clone().withdrawing(), "set"),
+            (19, "", 0, &delete.clone().withdrawing(Withdrawal::All), "remove if unchanged"),
+            (19, "", 0, &remove.clone().withdrawing(Withdrawal::All), "remove 1"),
+            (19, "draft", 0, &replace.clone().withdrawing(Withdrawal::Personal), "remove if unchanged"),
+            (18, "draft", 0, &delete.clone().withdrawing(Withdrawal::All), "set"),
             (18, "conditional", 0, &add, "strict"),
             (18, "conditional", last, &remove, "strict"),
         ] {
@@ -187,7 +214,7 @@ mod tests {
             };
             let intent = if mode == "conditional" { Intent::Conditional } else { edit.intent() };
             let mut attempts =
-                Attempts { conflicts, withdraws: edit.withdraws(), ..Attempts::new(version, mode == "draft") };
+                Attempts { conflicts, withdrawal: edit.withdrawal(), ..Attempts::new(version, mode == "draft") };
             let is_guarded = attempts.bind(&mut operation, intent, &before);
             let form = match AccessRequest::from_action(&operation.action) {
                 _ if !is_guarded => "unguarded".into(),

@@ -9,7 +9,7 @@ use crate::report::TitleReport;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::{Record, RecordKind};
+use torrens_registry::internal::access::{Record, RecordKind, Withdrawal};
 use torrens_registry::internal::signed::Endorsement;
 
 #[allow(async_fn_in_trait, reason = "callers use concrete editors, whose futures are `Send` where they need that")]
@@ -74,8 +74,8 @@ pub struct Options {
     pub waits_until_served: bool,
     /// Lets the edit publish withdrawn grants.
     pub restores: bool,
-    /// Has replicas list the deleted grants as withdrawn.
-    pub withdraws: bool,
+    /// If it covers one of the changes, [`Plan::before`] must be complete.
+    pub withdrawal: Withdrawal,
 }
 
 /// What an editor concludes from one read.
@@ -96,14 +96,12 @@ pub struct Plan {
     pub intent: Intent,
     /// Whether planning takes too long for a busy title. The plan is then kept after an unrelated change.
     pub is_costly: bool,
-    /// Has replicas list the deleted grants as withdrawn. The changes must only remove records that are in `before`.
-    pub withdraws: bool,
 }
 
 impl Plan {
     pub fn new(title: TitleReport, agreed_time: Timestamp, changes: Vec<RecordChange>, before: Records) -> Self {
         let is_costly = !super::batches::fits_one_operation(&changes);
-        Self { title, agreed_time, changes, before, intent: Intent::Change, is_costly, withdraws: false }
+        Self { title, agreed_time, changes, before, intent: Intent::Change, is_costly }
     }
 
     /// The grants that the plan adds and removes.

@@ -8,7 +8,7 @@ use crate::report::TitleReport;
 use crate::{Client, NotConfirmed};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::Record;
+use torrens_registry::internal::access::{Record, Withdrawal};
 use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::case::{Case, canonical};
 use torrens_zone::internal::read_arguments;
@@ -26,7 +26,7 @@ pub type Place = (Name, Rtype);
 #[derive(Clone, Default, Debug)]
 pub struct Edit {
     steps: Vec<(Verb, RecordChange)>,
-    withdraws: bool,
+    withdrawal: Withdrawal,
     restores: bool,
     /// Signed in place of the resulting RRsets.
     pub(crate) endorsement: Option<Box<Endorsement>>,
@@ -106,10 +106,10 @@ impl Edit {
         Self { restores: true, ..self }
     }
 
-    /// Unstable: has replicas list the deleted grants as withdrawn. The edit must add nothing.
+    /// Unstable: has replicas list these of the deleted grants as withdrawn.
     #[doc(hidden)]
-    pub fn withdrawing(self) -> Self {
-        Self { withdraws: true, ..self }
+    pub fn withdrawing(self, withdrawal: Withdrawal) -> Self {
+        Self { withdrawal, ..self }
     }
 
     /// Unstable: see [`Owner::endorse`](crate::owner::Owner::endorse).
@@ -122,8 +122,10 @@ impl Edit {
         self.restores
     }
 
-    pub(crate) fn withdraws(&self) -> bool {
-        self.withdraws
+    /// Unstable: see [`Self::withdrawing`].
+    #[doc(hidden)]
+    pub fn withdrawal(&self) -> Withdrawal {
+        self.withdrawal
     }
 
     /// Unstable: in order.

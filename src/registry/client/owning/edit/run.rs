@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use rand_core::{OsRng, RngCore};
 
-use super::attempts::{Attempts, Intent, backoff, deletes_cut};
+use super::attempts::{Attempts, Intent, backoff, deletes_cut, size};
 use super::batches::{self, ONE_OPERATION, fits_one_operation};
 use super::editor::{Editor, Ended, Options, Plan, Reading};
+use super::records::removed;
 use super::staging::Parts;
 use super::{Applied, EditError};
 use crate::connecting::submit::Confirmation;
@@ -24,7 +25,7 @@ use torrens_registry::directory::rules::{
 };
 use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::access::{AccessRequest, Withdrawal};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 
@@ -140,7 +141,7 @@ impl<E: Editor> Run<'_, E> {
         // A removal can fit although the RRsets that it leaves do not.
         if bytes <= limit
             || self.editor.endorsement().is_some()
-            || AccessRequest::from_action(&self.operation(plan, changes).await?.0.action).is_some()
+            || self.operation(plan, changes).await.is_ok_and(|(it, _)| AccessRequest::from_action(&it.action).is_some())
         {
             Ok(vec![changes.to_vec()])
         } else if self.options.may_split && !self.options.is_draft {
@@ -164,7 +165,10 @@ impl<E: Editor> Run<'_, E> {
         if let Some(endorsement) = self.editor.endorsement() {
             return Ok((Operation { action: endorsement.to_action(), ..operation }, true));
         }
-        let withdraws = (self.options.withdraws || plan.withdraws)
+        let withdrawal = self.options.withdrawal;
+        let ends_grant =
+            |it: &RecordChange| withdrawal.covers(it.name(), it.place().1) && !removed(it, &plan.before).is_empty();
+        let withdraws = changes.iter().any(ends_grant)
             && self.client.protocol_version(WITH_ACCESS_HISTORY).await? >= WITH_ACCESS_HISTORY;
         if title.protection.is_none() && !withdraws {
             return Ok((operation, true));
@@ -181,7 +185,7 @@ impl<E: Editor> Run<'_, E> {
             .and_then(|it| it.meant())
             .map(|protection| protection.delegates)
             .unwrap_or_default();
-        self.attempts.withdraws = withdraws;
+        self.attempts.withdrawal = if withdraws { withdrawal } else { Withdrawal::None };
         self.attempts.has_delegates = !delegates.is_empty();
         let is_delegated = |change: &RecordChange| {
             delegates.iter().any(|it| {
@@ -196,6 +200,15 @@ impl<E: Editor> Run<'_, E> {
             &plan.before
         };
         let is_guarded = self.attempts.bind(&mut operation, plan.intent, before);
+        let bytes = size(&operation.action);
+        let limit = self.attempts.max_bytes;
+        if self.attempts.withdrawal == Withdrawal::Personal && bytes > limit {
+            let message = format!(
+                "a change that withdraws access must fit in {limit} bytes, but this one has {bytes}: remove the login keys, \
+                 signing keys and ACME consents first"
+            );
+            return Err(EditError::refused("too-large", message));
+        }
         Ok((operation, is_guarded))
     }
 

@@ -3,7 +3,7 @@
 use rand_core::{OsRng, RngCore};
 
 use super::observer::Signing;
-use super::{Change, Draft, Error, Owner};
+use super::{Change, Draft, Error, Kind, Owner};
 use crate::limits::{MAX_OPERATION, MAX_OPERATION_VALIDITY_MS, MAX_UPDATE_TRIES, OPERATION_VALIDITY_MS};
 use crate::owning::access::{AccessList, Prediction, protection_of};
 use crate::owning::edit::attempts::backoff;
@@ -16,9 +16,9 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
 use torrens_registry::directory::protection::Protection;
-use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY};
+use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_PERSONAL_WITHDRAWALS};
 use torrens_registry::internal::LostCertificate;
-use torrens_registry::internal::access::{AccessRequest, Record, Removal};
+use torrens_registry::internal::access::AccessRequest;
 
 /// A change that nobody has signed yet.
 #[must_use = "a request does nothing until it is submitted"]
@@ -126,17 +126,13 @@ impl<'a> Request<'a> {
     pub async fn observe(&self, confirmed: &Confirmed) -> Change {
         let Some(prediction) = &self.prediction else { return self.change.clone() };
         let change = Box::pin(prediction.observe(self.owner.client, confirmed)).await;
-        if self.is_acceptance() {
-            // After a joint offer, an acceptance applies even if an edit has overtaken it.
-            let next = prediction.before.title.sequence.saturating_add(1);
-            let title = self.owner.client.title_at(&self.owner.name, &[]).await.ok().and_then(|answer| answer.body);
-            if prediction.failure.is_some() || title.is_none_or(|title| title.sequence > next) {
-                tracing::warn!(
-                    "the seller's latest records could not be read, so an old copy may restore an ACME consent"
-                );
-            }
-            let buyer = Owner { claim: None, ..self.owner.clone() };
-            Box::pin(buyer.list_as_withdrawn(prediction.before.consents())).await;
+        if matches!(self.action(), Some(Action::Accept | Action::AcceptWithCertificates))
+            && prediction.before.version < WITH_PERSONAL_WITHDRAWALS
+            && change.removed.iter().any(|entry| entry.kind == Kind::AcmeAccount)
+        {
+            tracing::warn!(
+                "before protocol version {WITH_PERSONAL_WITHDRAWALS}, an old copy of the records can restore the seller's ACME consents"
+            );
         }
         change
     }
@@ -156,10 +152,6 @@ impl<'a> Request<'a> {
         Some((&self.prediction()?.before.protection, protection))
     }
 
-    fn is_acceptance(&self) -> bool {
-        matches!(self.work, Work::Act(Action::Accept | Action::AcceptWithCertificates))
-    }
-
     async fn attempt(&mut self) -> Result<Sent, Error> {
         let (mut attempt, mut previous) = (1, None);
         loop {
@@ -167,11 +159,6 @@ impl<'a> Request<'a> {
                 Some(operation) => operation,
                 None => self.next_operation().await?,
             };
-            // The seller may have added a consent since the preview, and it must be withdrawn too.
-            let is_outdated = |it: &Prediction| it.before.title.sequence.saturating_add(1) != operation.sequence;
-            if self.is_acceptance() && self.prediction().is_some_and(is_outdated) {
-                self.prediction = Box::pin(self.owner.request(operation.action.clone())).await?.prediction;
-            }
             let is_rescue = matches!(AccessRequest::from_action(&operation.action), Some(AccessRequest::Stolen { .. }));
             // A rescue names all that it keeps, so the thief's activity does not change its meaning.
             let is_new = previous.replace(operation.sequence) != Some(operation.sequence);
@@ -232,26 +219,6 @@ fn basis<'t>(copied: &'t AccessList, title: &'t TitleReport) -> Result<&'t Title
 }
 
 impl Owner<'_> {
-    /// Unstable: has replicas list grants that an operation has just deleted. That operation stands, so a failure is
-    /// only a warning.
-    #[doc(hidden)]
-    pub async fn list_as_withdrawn(&self, records: Vec<Record>) {
-        let list = async {
-            if !records.is_empty() && self.client.protocol_version(WITH_ACCESS_HISTORY).await? >= WITH_ACCESS_HISTORY {
-                let action = AccessRequest::Remove(Removal::withdrawal(records)).to_action();
-                if let Sent::Submitted { submission, .. } = self.plain_request(action).attempt().await? {
-                    submission.accepted().map_err(Error::Refused)?;
-                }
-            }
-            Ok::<_, Error>(())
-        };
-        if let Err(error) = list.await {
-            tracing::warn!(
-                "the ended access is not listed as withdrawn, so an old copy of the records can restore it: {error}"
-            );
-        }
-    }
-
     /// Co-signers need time. The margin below the replicas' limit allows for a fast local clock.
     pub(super) fn with_validity(&self, mut operation: Operation) -> Operation {
         if !self.cosigners.is_empty() {
@@ -264,9 +231,14 @@ impl Owner<'_> {
     /// Unstable: for an editor that signs with these keys.
     #[doc(hidden)]
     pub fn edit_options(&self, edit: &Edit) -> Options {
-        let (is_draft, is_sealed) = (!self.cosigners.is_empty(), self.sealed == Some(true));
-        let (restores, withdraws) = (edit.restores(), edit.withdraws());
-        Options { is_draft, is_sealed, restores, withdraws, waits_until_served: true, may_split: false }
+        Options {
+            is_draft: !self.cosigners.is_empty(),
+            is_sealed: self.sealed == Some(true),
+            may_split: false,
+            waits_until_served: true,
+            restores: edit.restores(),
+            withdrawal: edit.withdrawal(),
+        }
     }
 
     /// Unstable: signs the draft, if the edit loop has ended with one.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::grant::RecordKind;
 use super::store::AccessChange;
-use super::withdrawn::{GrantTag, RecordRef, only_in};
+use super::withdrawn::{GrantTag, RecordRef, Withdrawal, only_in};
 use crate::directory::Directory;
 use crate::directory::protection::{Delegate, Party, Protection};
 use crate::directory::title::{Event, HistoryEntry, Title};
@@ -88,7 +88,9 @@ impl Directory {
                 facts.extend(differences(&title.protected().protection, &next.protected().protection));
             }
             let published = only_in(&next.records, &title.records, edited);
-            let mut ended = only_in(&title.records, &next.records, if change.withdraws { edited } else { &[] });
+            let searched = if change.withdrawal == Withdrawal::None { &[] } else { edited };
+            let mut ended = only_in(&title.records, &next.records, searched);
+            ended.retain(|(name, rtype, _)| change.withdrawal.covers(name, *rtype));
             ended.extend(change.already_deleted.iter().map(|it| (&it.name, it.rtype, it.rdata.as_slice())));
             facts.extend(grants_added(&published));
             facts.extend((!ended.is_empty()).then_some(Fact::GrantsWithdrawn(ended.len() as u64)));

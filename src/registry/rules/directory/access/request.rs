@@ -17,9 +17,11 @@ use serde::{Deserialize, Serialize};
 use super::Serial;
 use super::blocked::KeyDigest;
 use super::grant::{GrantId, Record};
+use super::withdrawn::Withdrawal;
 use crate::directory::operation::{Action, RecordChange};
 use crate::directory::protection::{Delegate, Protection};
 use crate::directory::rrsets::Rrsets;
+use crate::directory::rules::WITH_PERSONAL_WITHDRAWALS;
 use crate::directory::title::NOBODY;
 use crate::limits::{MAX_KEPT_GRANTS, MAX_OPERATION, MAX_STAGED_UPDATE};
 use torrens_core::codec;
@@ -29,6 +31,8 @@ use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Bytes of an encoded request in one record, which fits in one staged part.
 const CHUNK: usize = MAX_OPERATION - 4096 - 64;
+/// The TTL in the mark of [`Withdrawal::Personal`].
+const PERSONAL_MARK: u32 = 1;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum AccessRequest {
@@ -73,17 +77,29 @@ pub struct Removal {
 }
 
 impl Removal {
-    /// A removal whose grants replicas list as withdrawn, unlike those of an ordinary edit. The mark is an entry for the
-    /// root name, which protocol version 18 ignores.
+    /// A removal whose grants replicas list as withdrawn, unlike those of an ordinary edit.
     pub fn withdrawal(records: Vec<Record>) -> Self {
-        Self { records, replaced_ttls: vec![(Name::root(), Rtype(0), 0)], ..Self::default() }
+        Self { records, ..Self::default() }.marked(Withdrawal::All)
+    }
+
+    /// The mark is a first entry for the root name in `replaced_ttls`, which protocol version 18 ignores.
+    pub fn marked(mut self, withdrawal: Withdrawal) -> Self {
+        if withdrawal != Withdrawal::None {
+            let mark = if withdrawal == Withdrawal::Personal { PERSONAL_MARK } else { 0 };
+            self.replaced_ttls.insert(0, (Name::root(), Rtype(0), mark));
+        }
+        self
     }
 
     /// Released clients set no mark, but their edits never remove delegates or review certificates.
-    pub fn is_withdrawal(&self) -> bool {
-        self.replaced_ttls.first().is_some_and(|it| it.0.is_root())
-            || !self.delegates.is_empty()
-            || self.reviewed.is_some()
+    pub fn withdrawal_under(&self, rules: u16) -> Withdrawal {
+        let mark = self.replaced_ttls.first().filter(|(name, ..)| name.is_root());
+        match mark {
+            _ if !self.delegates.is_empty() || self.reviewed.is_some() => Withdrawal::All,
+            Some((.., PERSONAL_MARK)) if rules >= WITH_PERSONAL_WITHDRAWALS => Withdrawal::Personal,
+            Some(_) => Withdrawal::All,
+            None => Withdrawal::None,
+        }
     }
 
     /// An upper bound on the number of RRsets that the request names.

@@ -17,7 +17,7 @@ use super::details::Fact;
 use super::endorsements::{Endorsements, StoredEndorsement};
 use super::grant::{GrantId, Record};
 use super::recent::Recent;
-use super::withdrawn::GrantTag;
+use super::withdrawn::{GrantTag, Withdrawal};
 use crate::directory::Directory;
 use crate::directory::protection::Party;
 use crate::directory::safeguards::deed_meter::{DeedMeter, StepCost};
@@ -63,8 +63,7 @@ pub(in crate::directory) struct AccessChange {
     pub cosigners: Option<Vec<PublicKey>>,
     /// Those that do not follow from the title's two versions.
     pub facts: Vec<Fact>,
-    /// Whether the deleted grants count as [withdrawn](super::withdrawn).
-    pub withdraws: bool,
+    pub withdrawal: Withdrawal,
     /// The grants that a withdrawal names, and that an ordinary edit has deleted first.
     pub already_deleted: BTreeSet<Record>,
     pub step: Option<Box<Step>>,

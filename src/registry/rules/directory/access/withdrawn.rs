@@ -17,6 +17,28 @@ use torrens_zone::case::canonical;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
+/// Which of the grants that a request deletes are listed.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum Withdrawal {
+    #[default]
+    None,
+    /// Login keys, signing keys and consents. Tools rotate the other grants by deleting them.
+    Personal,
+    All,
+}
+
+impl Withdrawal {
+    /// Whether the deleted records of this RRset are listed.
+    pub fn covers(self, name: &Name, rtype: Rtype) -> bool {
+        use RecordKind::{Consent, Login, SigningKey};
+        match self {
+            Self::None => false,
+            Self::Personal => matches!(RecordKind::of(name, rtype), Some(Login | SigningKey | Consent)),
+            Self::All => GrantTag::applies_to(name, rtype),
+        }
+    }
+}
+
 /// The kind of a record, and a short digest. A collision causes a needless refusal, or a wrong author in a
 /// report and for `--keep-own`. The latter needs an owner to publish a record that the attacker has chosen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

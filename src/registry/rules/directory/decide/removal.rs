@@ -12,7 +12,6 @@ use crate::directory::access::grant::{GrantId, Record, RecordKind};
 use crate::directory::access::recent::Place;
 use crate::directory::access::request::Removal;
 use crate::directory::access::store::{AccessChange, RemovedGrants};
-use crate::directory::access::withdrawn::GrantTag;
 use crate::directory::apply::Change;
 use crate::directory::operation::{Action, RecordChange};
 use crate::directory::protection::Delegate;
@@ -89,10 +88,11 @@ impl Step<'_> {
         };
         let mut access = self.note(&next, &places, false);
         access.removed_consents = directory.consents_removed_by((title, &next), &places, Cause::Edit);
-        access.withdraws = removal.is_withdrawal();
-        if access.withdraws && added.is_empty() {
+        let withdrawal = removal.withdrawal_under(context.rules);
+        access.withdrawal = withdrawal;
+        if added.is_empty() {
             let is_absent = |it: &&Record| {
-                GrantTag::applies_to(&it.name, it.rtype)
+                withdrawal.covers(&it.name, it.rtype)
                     && title
                         .records
                         .get(&it.name, it.rtype)

@@ -133,5 +133,6 @@ switches! {
     19 WITH_OWNER_SIGNATURES             "replicas keep the operations that publish keys or change a title's keys";
 
     20 WITH_BOUNDED_DEEDS                "`history-per-day` bounds the growth of a title's deed";
+    20 WITH_PERSONAL_WITHDRAWALS         "a sale withdraws the seller's consents, and an edit can withdraw only personal grants";
     20 WITH_P384                         "new issuers have P-384 keys, and roots and zones can have them";
 }

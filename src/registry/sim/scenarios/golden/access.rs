@@ -18,7 +18,7 @@ use torrens_registry::ca::testing::P384_KEY;
 use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::directory::protection::{Delegate, Protection};
 use torrens_registry::directory::update::testing::name;
-use torrens_registry::internal::access::{AccessRequest, GrantId, KeyDigest, Record, Removal};
+use torrens_registry::internal::access::{AccessRequest, GrantId, KeyDigest, Record, Removal, Withdrawal};
 use torrens_zone::rrset::Rtype;
 
 const OWNER: u8 = 1;
@@ -111,6 +111,21 @@ pub(super) fn access(log: &mut Writer) {
         [sibling, foreign, kept, stolen].map(|der| reason(log, &der)),
         [Some(Reason::KeyCompromise), None, None, Some(Reason::CessationOfOperation)]
     );
+    log.settle();
+}
+
+pub(super) fn withdrawals(log: &mut Writer) {
+    const TITLE: &str = "resold";
+    act(log, TITLE, Action::Register, &[OWNER], "accepted");
+    let grants =
+        ["_ssh-user TXT a", "_ssh-host TXT a", "_validation-persist TXT a", "_acme-challenge CNAME a.example."];
+    act(log, TITLE, records(TITLE, &grants), &[OWNER], "accepted");
+    let text = |label| Record { name: name(&format!("{label}.{TITLE}")), rtype: Rtype::TXT, rdata: vec![1, b'a'] };
+    let removal = Removal { records: vec![text("_ssh-user"), text("_ssh-host")], ..Removal::default() };
+    act(log, TITLE, AccessRequest::Remove(removal.marked(Withdrawal::Personal)).to_action(), &[OWNER], "accepted");
+    act(log, TITLE, Action::Transfer { to: key(NEW_OWNER).public() }, &[OWNER], "accepted");
+    act(log, TITLE, Action::Accept, &[NEW_OWNER], "accepted");
+    assert_eq!(log.reader.machine.directory().withdrawn_grants(&name(TITLE)).len(), 2);
     log.settle();
 }
 

@@ -8,10 +8,10 @@ use super::*;
 use crate::directory::access::blocked::{BlockedKey, KeyDigest};
 use crate::directory::access::grant::{Access, Grant, GrantId, Record};
 use crate::directory::access::request::{Condition, Removal};
-use crate::directory::access::withdrawn::GrantTag;
+use crate::directory::access::withdrawn::{GrantTag, Withdrawal};
 use crate::directory::decide::decide_records;
 use crate::directory::reads::Reads;
-use crate::directory::rules::{NEWEST, WITH_ACCESS_CONTROL};
+use crate::directory::rules::{NEWEST, WITH_ACCESS_CONTROL, WITH_PERSONAL_WITHDRAWALS};
 use crate::limits::{MAX_BLOCKED_KEYS, MAX_INLINE_RRSETS, MAX_KEPT_GRANTS, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
 use crate::limits::{
     MAX_CHALLENGE_ALIASES, MAX_NAMES_BELOW_CUT, MAX_REMOVED_CONSENTS, MAX_WITHDRAWN_GRANTS, OFFER_PAUSE_S,
@@ -631,6 +631,33 @@ fn a_delegate_cannot_displace_withdrawals_of_another_kind() {
     let listed = case.directory.withdrawn_grants(&name(ALICE));
     assert_eq!(listed.len(), MAX_WITHDRAWN_GRANTS);
     assert!([login, later].iter().all(|it| listed.contains(&GrantTag::of(&it.name, it.rtype, &it.rdata))));
+}
+
+#[test]
+fn a_sale_and_a_marked_edit_list_the_personal_grants_that_they_delete() {
+    let grants = ["_ssh-user", "_ssh-host", "_validation-persist"].map(|label| text(label, b'a'));
+    let removal = Removal { records: grants.to_vec(), ..Removal::default() };
+    let edit = AccessRequest::Remove(removal.marked(Withdrawal::Personal)).to_action();
+    for (rules, is_sale, expected) in [
+        (WITH_PERSONAL_WITHDRAWALS - 1, false, [true, true, true]),
+        (WITH_PERSONAL_WITHDRAWALS, false, [true, false, true]),
+        (WITH_PERSONAL_WITHDRAWALS - 1, true, [false, false, false]),
+        (WITH_PERSONAL_WITHDRAWALS, true, [false, false, true]),
+    ] {
+        let mut case = Case::under(rules, protected());
+        case.act(Action::Transfer { to: public(NEW_OWNER) }, &[OWNER, LOCK]).unwrap();
+        // After a joint offer, the acceptance applies although the seller's edit overtakes it.
+        let acceptance = next(&case.directory, ALICE, Action::Accept);
+        case.act(set(&["_ssh-user TXT a", "_ssh-host TXT a", "_validation-persist TXT a"]), &[OWNER]).unwrap();
+        if is_sale {
+            case.submit(acceptance, &[NEW_OWNER]).unwrap();
+        } else {
+            case.act(edit.clone(), &[OWNER]).unwrap();
+        }
+        let listed = case.directory.withdrawn_grants(&name(ALICE));
+        let is_listed = |it: &Record| listed.contains(&GrantTag::of(&it.name, it.rtype, &it.rdata));
+        assert_eq!(grants.each_ref().map(is_listed), expected, "{rules} {is_sale}");
+    }
 }
 
 #[test]
