@@ -35,7 +35,7 @@ pub(crate) const MAX_LISTED_GRANTS: usize = 50;
 
 /// Name servers of one zone that `torrens status` queries, and addresses of each.
 pub(crate) const MAX_OBSERVED_SERVERS: usize = 64;
-pub(crate) const MAX_OBSERVED_ADDRESSES: usize = 4;
+pub(crate) const MAX_OBSERVED_ADDRESSES: usize = 8;
 /// Length of a chain of servers, each named by the one before, that it follows.
 pub(crate) const MAX_OBSERVED_HOPS: usize = 4;
 /// Zones whose parents it queries at once.

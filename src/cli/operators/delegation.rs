@@ -76,6 +76,9 @@ impl Zone {
 impl Guide {
     /// Adds the observation to `caches`, and chooses the step.
     fn new(zone: Zone, seen: Observation, caches: &mut Caches, now: Timestamp) -> Self {
+        if let Some(obstacle) = seen.obstacle.clone() {
+            return Self::without_step(zone, seen, caches, obstacle);
+        }
         caches.observe(&zone, &seen, now);
         let fault = chain::fault(&zone, &seen, caches);
         let situation = steps::Situation { zone: &zone, seen: &seen, caches, now };
@@ -85,6 +88,14 @@ impl Guide {
         caches.was_secure |= caches.has_arrived && step == Step::Done && !seen.parent().ds.is_empty();
         caches.has_left |= step == Step::Left;
         Self { zone, seen: Some(seen), fault, step, is_settled, is_referral_aged: caches.referral.settled <= now }
+    }
+
+    fn without_step(zone: Zone, seen: Observation, caches: &Caches, obstacle: Obstacle) -> Self {
+        // The caller's copy stays as it is, because an incomplete observation must start no wait.
+        let mut caches = caches.clone();
+        caches.observe(&zone, &seen, Timestamp(0));
+        let fault = chain::fault(&zone, &seen, &caches);
+        Self { fault, seen: Some(seen), ..Self::unknown(zone, obstacle) }
     }
 
     fn unknown(zone: Zone, obstacle: Obstacle) -> Self {
@@ -137,11 +148,8 @@ async fn guide(client: &Client, zone: Zone) -> Guide {
     };
     let advise = |caches: &mut Caches| Guide::new(zone.clone(), seen.clone(), caches, local_time());
     // Without stored observations no wait would end, but a fault still shows.
-    Caches::update(client, &zone.name, advise).unwrap_or_else(|obstacle| Guide {
-        fault: advise(&mut Caches::default()).fault,
-        seen: Some(seen.clone()),
-        ..Guide::unknown(zone.clone(), obstacle)
-    })
+    Caches::update(client, &zone.name, advise)
+        .unwrap_or_else(|obstacle| Guide::without_step(zone, seen, &Caches::default(), obstacle))
 }
 
 /// Warnings for commands that print the DS records of these zones. Also prints [`UNDECLARED`] where it applies.

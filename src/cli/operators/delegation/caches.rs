@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Zone;
+use super::chain::refers;
 use super::observe::{Observation, Obstacle, foreign};
 use crate::limits::{ASSUMED_DS_TTL, MAX_TTL};
 use torrens_client::Client;
@@ -87,10 +88,13 @@ impl Caches {
         let ns_ttl = seen.delegated.iter().flat_map(|it| &it.copy).map(|it| it.ns_ttl).fold(parent.ns_ttl, u32::max);
         // A provider can also leave by becoming a secondary, under the same name and address.
         self.referral.observe(&(&parent.referral, foreign(&seen.delegated).is_empty()), ns_ttl, delay, now);
-        // The DS records of a signed zone may have been removed just before this user's first look.
+        // Just before this user's first look, a move may have removed the DS records, or added to them.
         let mut copies = seen.delegated.iter().flat_map(|it| &it.copy);
         let is_signed = !copies.all(|copy| copy.dnskeys.is_empty() || copy.is_clusters && is_public);
-        if self.ds.digest.is_none() && parent.ds.is_empty() && is_signed {
+        let own = zone.dnskeys(|key| !key.foreign);
+        let own_records = parent.ds.iter().filter(|ds| own.iter().any(|key| refers(&zone.name, ds, key))).count();
+        let has_both = (1..parent.ds.len()).contains(&own_records);
+        if self.ds.digest.is_none() && (parent.ds.is_empty() && is_signed || has_both) {
             self.ds.ttl = ASSUMED_DS_TTL;
         }
         self.ds.observe(&parent.ds, parent.ds_ttl, delay, now);

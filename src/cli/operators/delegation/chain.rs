@@ -3,12 +3,19 @@
 
 use std::net::IpAddr;
 
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384, digest};
+
 use super::Zone;
 use super::caches::Caches;
-use super::observe::{Observation, Parent, Server, ZoneCopy, foreign, is_verifiable};
+use super::observe::{Observation, Parent, Server, ZoneCopy, foreign};
 use torrens_client::internal::Delegation;
 use torrens_registry::signing::keyring::parent::ds_of;
 use torrens_zone::name::Name;
+
+/// DS digest types (RFC 4034, RFC 4509, RFC 6605).
+const DS_SHA1: u8 = 1;
+const DS_SHA256: u8 = 2;
+const DS_SHA384: u8 = 4;
 
 /// Why resolvers fail, or no longer reach the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,10 +68,14 @@ fn invalid_server(zone: &Zone, seen: &Observation, parent: &Parent) -> Option<Fa
     let route = |it: &Server| Route { host: it.host.clone(), address: it.address, via: it.via.clone() };
     // A faulty member can replay the cluster's DNSKEY RRset, and must not pass for another provider with it.
     let own = zone.dnskeys(|key| !key.foreign);
+    // Validators ignore SHA-1 digests beside stronger ones (RFC 4509 §3).
+    let mut records = parent.ds.clone();
+    if records.iter().any(|ds| matches!(ds.get(3), Some(&(DS_SHA256 | DS_SHA384)))) {
+        records.retain(|ds| ds.get(3) != Some(&DS_SHA1));
+    }
     let is_valid = |copy: &ZoneCopy| {
-        let is_trusted = |key: &Vec<u8>| lists(&zone.name, &parent.ds, key) && (copy.is_clusters || !own.contains(key));
-        copy.signers.iter().any(is_trusted)
-            && (copy.zone_signer.is_some() || !copy.dnskeys.iter().all(|key| is_verifiable(key)))
+        let is_trusted = |key: &Vec<u8>| lists(&zone.name, &records, key) && (copy.is_clusters || !own.contains(key));
+        copy.signers.iter().any(is_trusted) && copy.zone_signer.is_some()
     };
     let answering = || seen.reachable.iter().filter_map(|server| Some((server, server.answer()?)));
     if let Some((bogus, _)) = answering().find(|(_, copy)| !is_valid(copy)) {
@@ -93,8 +104,15 @@ pub(super) fn lists(zone: &Name, records: &[Vec<u8>], key: &[u8]) -> bool {
     records.iter().any(|ds| refers(zone, ds, key))
 }
 
-/// For other digest types than SHA-256, the key tag and the algorithm decide.
+/// For an unknown digest type, the key tag and the algorithm decide.
 pub(super) fn refers(zone: &Name, ds: &[u8], key: &[u8]) -> bool {
-    let expected = ds_of(zone, key);
-    ds == expected || ds.get(..3) == expected.get(..3) && ds.get(3) != expected.get(3)
+    let Some(([signer @ .., digest_type], value)) = ds.split_first_chunk::<4>() else { return false };
+    let algorithm = match *digest_type {
+        DS_SHA1 => Some(&SHA1_FOR_LEGACY_USE_ONLY),
+        DS_SHA256 => Some(&SHA256),
+        DS_SHA384 => Some(&SHA384),
+        _ => None,
+    };
+    ds_of(zone, key).starts_with(signer)
+        && algorithm.is_none_or(|algorithm| digest(algorithm, &[zone.as_wire(), key].concat()).as_ref() == value)
 }

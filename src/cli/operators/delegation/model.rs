@@ -141,7 +141,8 @@ impl World {
         }
         let wanted =
             referral(&if self.goal == Delegation::Public { self.cluster_ns.clone() } else { [PROVIDER].into() });
-        let seen = Observation { parents, reachable, delegated, targets: self.servers(&wanted, None), wanted };
+        let seen =
+            Observation { parents, reachable, delegated, targets: self.servers(&wanted, None), wanted, obstacle: None };
         Guide::new(zone, seen, caches, at(now))
     }
 

@@ -39,6 +39,8 @@ pub(super) struct Observation {
     pub delegated: Vec<Server>,
     /// The servers of `wanted`.
     pub targets: Vec<Server>,
+    /// Why this observation is too incomplete for a step. It can still show a fault.
+    pub obstacle: Option<Obstacle>,
 }
 
 #[derive(Clone)]
@@ -74,9 +76,9 @@ pub(super) struct ZoneCopy {
     pub ns_ttl: u32,
     pub dnskeys: Vec<Vec<u8>>,
     pub dnskey_ttl: u32,
-    /// The keys that sign `dnskeys`, and those whose algorithm this program cannot verify.
+    /// The keys that sign `dnskeys`.
     pub signers: Vec<Vec<u8>>,
-    /// The key that signs the other records, if this program can verify it.
+    /// The key that signs the other records.
     pub zone_signer: Option<Vec<u8>>,
     /// The DS records that its CDS RRset and its CDNSKEY RRset ask for, if it has them (RFC 7344).
     pub requested_ds: Vec<Vec<Vec<u8>>>,
@@ -139,13 +141,23 @@ pub(in crate::cli::operators) enum Obstacle {
 }
 
 pub(super) async fn observe(client: &Client, zone: &Zone) -> Result<Observation, Obstacle> {
-    let (parents, wanted) = tokio::try_join!(parents(zone), wanted(client, zone))?;
+    let (parents, wanted) = tokio::join!(parents(zone), wanted(client, zone));
+    let (parents, has_majority) = parents?;
+    let without_glue = wanted.iter().find(|(host, glue)| host.is_within(&zone.name) && glue.is_empty());
+    let obstacle = if parents.iter().any(|parent| parent.hides_referral) {
+        Some(Obstacle::SharedServer)
+    } else if !has_majority {
+        Some(Obstacle::ParentSilent)
+    } else {
+        without_glue.map(|(host, _)| Obstacle::NoAddress(host.clone()))
+    };
     let (reachable, targets) = tokio::join!(reachable(client, zone, &parents), async {
         let is_delegated = parents.iter().all(|parent| parent.referral == wanted);
         if is_delegated { None } else { Some(servers(client, zone, &wanted, None).await) }
     });
     let delegated = Vec::from_iter(reachable.iter().filter(|server| server.via.is_none()).cloned());
-    Ok(Observation { parents, wanted, reachable, targets: targets.unwrap_or_else(|| delegated.clone()), delegated })
+    let targets = targets.unwrap_or_else(|| delegated.clone());
+    Ok(Observation { parents, wanted, reachable, delegated, targets, obstacle })
 }
 
 async fn reachable(client: &Client, zone: &Zone, parents: &[Parent]) -> Vec<Server> {
@@ -162,14 +174,14 @@ async fn reachable(client: &Client, zone: &Zone, parents: &[Parent]) -> Vec<Serv
     found
 }
 
-async fn wanted(client: &Client, zone: &Zone) -> Result<Referral, Obstacle> {
+async fn wanted(client: &Client, zone: &Zone) -> Referral {
     let hosts = if let Delegation::Leaving { to, .. } = &zone.goal { to.clone() } else { hosts(&zone.ns) };
     let with_glue = async |host: Name| {
         let Some(home) = client.cluster().zone_for(&host).filter(|_| host.is_within(&zone.name)) else {
-            return Ok((host, BTreeSet::new()));
+            return (host, BTreeSet::new());
         };
         let glue = addresses(join_all(ADDRESS_TYPES.map(|rtype| client.look_up(home, &host, rtype))).await);
-        if glue.is_empty() { Err(Obstacle::NoAddress(host)) } else { Ok((host, glue)) }
+        (host, glue)
     };
     join_all(hosts.into_iter().map(with_glue)).await.into_iter().collect()
 }
@@ -207,8 +219,8 @@ async fn parent_hosts(zone: &Name) -> Option<BTreeSet<Name>> {
     None
 }
 
-/// Most of the parent's servers must answer. One that is always down must not prevent a move.
-async fn parents(zone: &Zone) -> Result<Vec<Parent>, Obstacle> {
+/// Also returns whether most of the parent's servers have answered. One that is always down must not prevent a move.
+async fn parents(zone: &Zone) -> Result<(Vec<Parent>, bool), Obstacle> {
     let hosts = parent_hosts(&zone.name).await.ok_or(Obstacle::NoParent)?;
     let ask_host =
         async |host: Name| join_all(sockets(resolve(&host).await).map(|it| ask_parent(&host, it, zone))).await;
@@ -216,14 +228,12 @@ async fn parents(zone: &Zone) -> Result<Vec<Parent>, Obstacle> {
     let has_majority = 2 * answers.iter().filter(|host| host.iter().any(Option::is_some)).count() > answers.len();
     let mut distinct = Vec::<Parent>::new();
     for answer in answers.into_iter().flatten().flatten() {
-        if answer.hides_referral {
-            return Err(Obstacle::SharedServer);
-        }
-        if !distinct.iter().any(|other| other.referral == answer.referral && other.ds == answer.ds) {
-            distinct.push(answer);
+        match distinct.iter_mut().find(|other| other.referral == answer.referral && other.ds == answer.ds) {
+            Some(other) => other.hides_referral |= answer.hides_referral,
+            None => distinct.push(answer),
         }
     }
-    if has_majority { Ok(distinct) } else { Err(Obstacle::ParentSilent) }
+    if distinct.is_empty() { Err(Obstacle::ParentSilent) } else { Ok((distinct, has_majority)) }
 }
 
 async fn ask_parent(host: &Name, server: SocketAddr, child: &Zone) -> Option<Parent> {
@@ -301,10 +311,8 @@ async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<(ZoneCopy, bool)>
     let keys = keys?;
     let (dnskeys, dnskey_ttl) =
         keys.rrset(apex, Rtype::DNSKEY).map(|it| (it.rdatas().to_vec(), it.ttl)).unwrap_or_default();
-    let signs = |key: &&Vec<u8>| {
-        !is_verifiable(key) || keys.signature(apex, Rtype::DNSKEY, apex, slice::from_ref(key)).is_some_and(is_current)
-    };
-    let signature = |key: &Vec<u8>| response.signature(apex, Rtype::NS, apex, slice::from_ref(key));
+    let signs = |key: &&Vec<u8>| signature_by(key, &keys, apex, Rtype::DNSKEY).is_some_and(is_current);
+    let signature = |key: &Vec<u8>| signature_by(key, &response, apex, Rtype::NS);
     let zone_signer = dnskeys.iter().find(|key| signature(key).is_some()).cloned();
     let own_signature = own_signature(&response, zone);
     // A DS record makes such a server's answers bogus.
@@ -329,9 +337,12 @@ async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<(ZoneCopy, bool)>
     Some((copy, is_expired))
 }
 
-/// Whether this program implements the key's algorithm.
-pub(super) fn is_verifiable(key: &[u8]) -> bool {
-    key.get(3).is_none_or(|number| ZoneAlgorithm::from_number(*number).is_some())
+/// For an algorithm that this program lacks, such as RSA, a signature counts if it names the key.
+pub(super) fn signature_by(key: &Vec<u8>, response: &Response, apex: &Name, rtype: Rtype) -> Option<Validity> {
+    match ZoneAlgorithm::from_number(*key.get(3)?) {
+        Some(_) => response.signature(apex, rtype, apex, slice::from_ref(key)),
+        None => response.claimed_signature(apex, rtype, key),
+    }
 }
 
 fn own_signature(response: &Response, zone: &Zone) -> Option<Validity> {

@@ -1,15 +1,16 @@
 //! Single observations that the model of whole moves does not reach.
 
 use super::caches::Cached;
-use super::observe::{Parent, Referral, Server, ZoneCopy};
+use super::observe::{Parent, Referral, Server, ZoneCopy, signature_by};
 use super::steps::Expiry;
 use super::*;
 use crate::limits::ASSUMED_DS_TTL;
+use torrens_client::internal::dns::Response;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_registry::signing::keyring::KeyRing;
 use torrens_registry::signing::keyring::parent::ds_of;
 use torrens_registry::signing::keyring::report::Work;
-use torrens_registry::signing::rrsig::dnskey_rdata;
+use torrens_registry::signing::rrsig::{dnskey_rdata, key_tag};
 
 pub(super) const OWN: u8 = 1;
 pub(super) const OTHER: u8 = 2;
@@ -75,6 +76,7 @@ fn seen(delegated: &[Server], ds: &[u8], targets: &[Server]) -> Observation {
         reachable: delegated.into(),
         delegated: delegated.into(),
         targets: targets.into(),
+        obstacle: None,
     }
 }
 
@@ -257,5 +259,71 @@ fn a_problem_names_the_server_of_the_parent_that_differs() {
         let problem = format!("{:?}", guide.problem().unwrap());
         assert!(problem.contains(expected), "{problem}");
         assert_eq!(guide.summary(), "delegated to member, with DS records");
+    }
+}
+
+#[test]
+fn an_incomplete_observation_shows_a_fault_but_gives_no_step() {
+    let member = [server("member", &[OWN])];
+    for obstacle in [Obstacle::ParentSilent, Obstacle::SharedServer, Obstacle::NoAddress(name("member"))] {
+        for listed in [OWN, OTHER] {
+            let seen = Observation { obstacle: Some(obstacle.clone()), ..seen(&member, &[listed], &member) };
+            let mut caches = Caches::default();
+            let guide = Guide::new(zone(Delegation::Public), seen, &mut caches, at(0));
+            assert_eq!(guide.problem().is_some(), listed == OTHER);
+            assert_eq!(guide.step, Step::Unknown(obstacle.clone()));
+            assert!(caches == Caches::default());
+        }
+    }
+}
+
+#[test]
+fn only_the_ds_records_that_a_validator_uses_count() {
+    let zone = zone(Delegation::Public);
+    let sha256 = |seed| ds_of(&zone.name, &key(seed));
+    let with_digest = |digest_type, algorithm, data: &[u8]| {
+        let digest = ring::digest::digest(algorithm, &[zone.name.as_wire(), data].concat());
+        [&sha256(OTHER)[..3], &[digest_type], digest.as_ref()].concat()
+    };
+    let sha1 = with_digest(1, &ring::digest::SHA1_FOR_LEGACY_USE_ONLY, &key(OTHER));
+    let sha384 = |data: &[u8]| with_digest(4, &ring::digest::SHA384, data);
+    for (records, is_valid) in [
+        (vec![sha1.clone()], true),
+        (vec![sha1.clone(), sha256(OTHER)], true),
+        (vec![sha1, sha256(OWN)], false),
+        (vec![sha384(&key(OTHER))], true),
+        (vec![sha384(b"another key with the same tag")], false),
+    ] {
+        let mut seen = seen(&[server("other", &[OTHER])], &[], &[server("member", &[OWN])]);
+        seen.parents[0].ds.clone_from(&records);
+        let guide = Guide::new(zone.clone(), seen, &mut Caches::default(), at(0));
+        assert_eq!(guide.fault.is_none(), is_valid, "{records:?}");
+    }
+}
+
+#[test]
+fn an_rsa_key_signs_only_what_has_a_signature_with_its_tag() {
+    let apex = name("zone");
+    let [signing, published] = [1, 2].map(|modulus| vec![1, 1, 3, 8, 1, 3, modulus]);
+    let times = [0, 0, 0, 60, 0, 0, 0, 9, 0, 0, 0, 1];
+    let rrsig = [&[0, 48, 8, 1][..], &times, &key_tag(&signing).to_be_bytes(), apex.as_wire(), &[7]].concat();
+    let header = [0, 0, 0x84, 0, 0, 1, 0, 1, 0, 0, 0, 0];
+    let record = [0, 46, 0, 1, 0, 0, 0, 60, 0, rrsig.len() as u8];
+    let message = [&header, apex.as_wire(), &[0, 48, 0, 1], apex.as_wire(), &record, &rrsig].concat();
+    let response = Response::parse(&message).unwrap();
+    for (key, rtype, expiration) in
+        [(&signing, Rtype::DNSKEY, Some(9)), (&signing, Rtype::NS, None), (&published, Rtype::DNSKEY, None)]
+    {
+        assert_eq!(signature_by(key, &response, &apex, rtype).map(|it| it.expiration), expiration);
+    }
+}
+
+#[test]
+fn a_first_look_at_both_ds_records_assumes_a_long_earlier_ttl() {
+    let other = [server("other", &[OTHER, OWN])];
+    for (ds, settled) in [(&[OTHER][..], TTL), (&[OTHER, OWN], ASSUMED_DS_TTL)] {
+        let mut caches = Caches::default();
+        caches.observe(&zone(Delegation::Public), &seen(&other, ds, &[server("member", &[OWN])]), at(0));
+        assert_eq!(caches.ds.settled, at(settled));
     }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use rand_core::{OsRng, RngCore};
 
 use super::dns_query::{query, send};
-use torrens_registry::signing::rrsig::{Validity, validity_of, verify_with_dnskey};
+use torrens_registry::signing::rrsig::{Validity, key_tag, signer_of, validity_of, verify_with_dnskey};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 use torrens_zone::wire::{CLASS_IN, HEADER, Reader, name_at, uncompressed};
@@ -82,5 +82,13 @@ impl Response {
             rrset.ttl = u32::from_be_bytes(*rrsig.get(4..)?.first_chunk()?);
             validity_of(rrsig).filter(|_| keys.iter().any(|key| verify_with_dnskey(owner, &rrset, rrsig, zone, key)))
         })
+    }
+
+    /// The validity period of a signature over this RRset that names `key`. The signature is not verified.
+    pub fn claimed_signature(&self, owner: &Name, rtype: Rtype, key: &[u8]) -> Option<Validity> {
+        let signer = (*key.get(3)?, key_tag(key));
+        let is_by_key = |rrsig: &[u8]| rrsig.starts_with(&rtype.0.to_be_bytes()) && signer_of(rrsig) == Some(signer);
+        let (_, rrsig) = self.of_type(Rtype::RRSIG).find(|(name, rrsig)| *name == owner && is_by_key(rrsig))?;
+        validity_of(rrsig)
     }
 }

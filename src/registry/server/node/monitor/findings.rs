@@ -105,9 +105,12 @@ fn full_crl(unlisted: &BTreeMap<Name, Vec<Serial>>) -> Option<Finding> {
 }
 
 fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) -> Option<Finding> {
+    // Only the guide in `torrens status` knows whether another provider still needs its DS records.
+    let guide =
+        if is_declared(snapshot, zone) { "follow `torrens status`. If it cannot check the delegation, " } else { "" };
     let publish = format!(
-        "have the parent publish exactly the records from `torrens ds {zone}`, unless another provider still serves \
-         the zone. If it has them already, correct the [[parent]] tables in replica.toml"
+        "{guide}have the parent publish exactly the records from `torrens ds {zone}`, unless another provider still \
+         serves the zone. If it has them already, correct the [[parent]] tables in replica.toml"
     );
     let or_confirm = format!("{publish}, or confirm the records with `torrens proposal new confirm-ds`");
     let (ds, introduction) = (format!("parent's DS RRset for {zone}"), format!("introduction of {zone}"));
@@ -155,6 +158,12 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
     Some(proposing("confirm-ds", Finding::new("parent-wait", ds, detail, or_confirm)))
 }
 
+/// Whether the zone is declared public or leaving.
+fn is_declared(snapshot: &Snapshot, zone: &Name) -> bool {
+    let txt = snapshot.directory.rrsets_at(zone, zone).into_iter().find(|rrset| rrset.rtype == Rtype::TXT);
+    Delegation::in_rrset(txt.as_ref()) != Delegation::Private
+}
+
 /// Whether the zone's NS records name no member, by host name or by address. A move changes those records only while
 /// the parent lists the cluster's key, or no key at all.
 fn is_served_elsewhere(snapshot: &Snapshot, zone: &Name) -> bool {
@@ -179,12 +188,8 @@ fn is_served_elsewhere(snapshot: &Snapshot, zone: &Name) -> bool {
             || host.is_within(zone) && rdatas(host, &[Rtype::A, Rtype::AAAA]).iter().any(|it| addresses.contains(it))
     };
     let servers = Vec::from_iter(rdatas(zone, &[Rtype::NS]).iter().filter_map(|rdata| Name::from_wire(rdata).ok()));
-    let txt = snapshot.directory.rrsets_at(zone, zone).into_iter().find(|rrset| rrset.rtype == Rtype::TXT);
     // `torrens status` checks only declared zones, so the others depend on the alert.
-    Delegation::in_rrset(txt.as_ref()) != Delegation::Private
-        && !hosts.is_empty()
-        && !servers.is_empty()
-        && !servers.iter().any(is_member)
+    is_declared(snapshot, zone) && !hosts.is_empty() && !servers.is_empty() && !servers.iter().any(is_member)
 }
 
 fn impersonation() -> Finding {
