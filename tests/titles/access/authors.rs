@@ -84,7 +84,10 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
         "title protect NAME --key b.key --key c.key --key d.key --owner a.key --owner b.key --owner c.key --threshold 2",
     ]);
     let run = title.run(&format!("{remove} --keep-own"));
-    assert!(run.code == 0 && run.err.contains("former keys added") && run.err.contains(scene.id("id1")), "{run:?}");
+    assert!(
+        run.code == 0 && run.err.contains("no remaining owner or delegate added") && run.err.contains(scene.id("id1")),
+        "{run:?}"
+    );
 
     // The history does not list all RRsets of the large edit, but it names the author of each key.
     let title = scene.title("gap", &[TWO_OF_THREE]);

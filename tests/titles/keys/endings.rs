@@ -86,6 +86,14 @@ fn one_operation_withdraws_a_login_key_and_makes_the_other_changes() {
     edit("add", &[cut, &format!("sub DS 1 15 2 {}", "0".repeat(64))]).ok();
     edit("add --apply-access", &[&new]).ok();
     assert!(edit("remove", &[&new, cut]).ok().contains(" DS "));
+
+    // The edit that deletes these RRsets would fit in a draft, but not with their records.
+    let hosts = String::from_iter((0..400).map(|host| format!("h{host} TXT {}\n", "x".repeat(200))));
+    fs::write(bed.file("hosts"), format!("{hosts}{new}\n")).unwrap();
+    edit("set --file hosts --apply-access", &[]).ok();
+    edit("undo --cosigner bob.key", &[]).refused("too-large");
+    edit("undo", &[]).ok();
+    edit("add", &[&new]).refused("changes-access");
 }
 
 #[test]

@@ -28,7 +28,7 @@ use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::decide::check_network;
-use torrens_registry::directory::operation::{Action, Operation};
+use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::internal::access::AccessRequest;
 use torrens_registry::internal::signed::{Endorsement, unmarked};
 
@@ -80,13 +80,12 @@ impl Args {
         let mut draft = find(&self.draft, "operation from `torrens title … --cosigner`", Draft::parse)?;
         let description = draft.describe();
         let Operation { title, action, sequence, .. } = &draft.operation().clone();
-        let changes = match action {
-            Action::Set { changes }
-                if AccessRequest::from_action(action).is_none() && Endorsement::from_action(action).is_none() =>
-            {
-                changes.as_slice()
+        let changes: &[RecordChange] = &match (AccessRequest::from_action(action), action) {
+            (Some(AccessRequest::Remove(removal)), _) => {
+                removal.added.into_iter().map(|(name, rrset)| RecordChange::Put { name, rrset }).collect()
             }
-            _ => &[],
+            (None, Action::Set { changes }) if Endorsement::from_action(action).is_none() => changes.clone(),
+            _ => Vec::new(),
         };
         if self.preview.dry_run {
             let client = self.cluster.client()?;

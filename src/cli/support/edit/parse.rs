@@ -27,7 +27,7 @@ use torrens_zone::master::{Findings, redaction};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::parse_owner;
 use torrens_zone::rdata::rtype_from_text;
-use torrens_zone::rrset::Rrset;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Bytes of a file that needs little memory, whatever it has besides ranges.
 const SMALL_FILE: usize = 64 * 1024;
@@ -86,10 +86,13 @@ impl Input {
                 && rtype_from_text(rtype).is_some()
                 && read_lines(slice::from_ref(line), title).is_err()
             {
-                let message = format!(
+                let mut message = format!(
                     "the record's value is missing. To delete all values, use `torrens title set` with --delete {} {rtype}",
                     shell_word(owner)
                 );
+                if parse_owner(owner, title).is_ok_and(|name| Withdrawal::Personal.covers(&name, Rtype::TXT)) {
+                    message += ". To end this access for good, use `torrens title access --remove` instead";
+                }
                 let input = if lines.len() == 1 { String::new() } else { format!("argument {number}") };
                 return Err(locate(Denial::new("bad-record", &message), Some(&Location { input, line: 1 })).into());
             }

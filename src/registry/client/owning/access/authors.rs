@@ -246,7 +246,10 @@ impl AccessList {
         by_former_keys.retain(|entry| entry.added.as_ref().is_some_and(|added| !added.by.iter().any(is_known)));
         if !by_former_keys.is_empty() {
             let list = String::from_iter(by_former_keys.iter().map(|entry| entry.text("")));
-            tracing::warn!("former keys added these grants, which stay without --keep-own=no:\n{}", list.trim_end());
+            tracing::warn!(
+                "no remaining owner or delegate added these grants, which stay without --keep-own=no:\n{}",
+                list.trim_end()
+            );
         }
         Ok(grants)
     }

@@ -141,7 +141,7 @@ impl<E: Editor> Run<'_, E> {
         // A removal can fit although the RRsets that it leaves do not.
         if bytes <= limit
             || self.editor.endorsement().is_some()
-            || self.operation(plan, changes).await.is_ok_and(|(it, _)| AccessRequest::from_action(&it.action).is_some())
+            || AccessRequest::from_action(&self.operation(plan, changes).await?.0.action).is_some()
         {
             Ok(vec![changes.to_vec()])
         } else if self.options.may_split && !self.options.is_draft {
