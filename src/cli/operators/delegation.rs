@@ -95,7 +95,8 @@ impl Guide {
         let mut caches = caches.clone();
         caches.observe(&zone, &seen, Timestamp(0));
         let fault = chain::fault(&zone, &seen, &caches);
-        Self { fault, seen: Some(seen), ..Self::unknown(zone, obstacle) }
+        let step = if caches.is_exit_finished(&zone, &seen) { Step::Left } else { Step::Unknown(obstacle.clone()) };
+        Self { fault, step, seen: Some(seen), ..Self::unknown(zone, obstacle) }
     }
 
     fn unknown(zone: Zone, obstacle: Obstacle) -> Self {

@@ -105,6 +105,11 @@ impl Caches {
         }
     }
 
+    /// Whether the zone has left, and nothing leads back to the cluster.
+    pub fn is_exit_finished(&self, zone: &Zone, seen: &Observation) -> bool {
+        self.has_left && !seen.involves_cluster(zone)
+    }
+
     /// Lets `change` update a zone's stored observations. A damaged file only restarts the waits.
     pub fn update<T>(client: &Client, zone: &Name, change: impl FnOnce(&mut Self) -> T) -> Result<T, Obstacle> {
         let file = client.state_file("delegations").ok_or(Obstacle::NoState)?;

@@ -52,7 +52,7 @@ impl Fault {
 }
 
 pub(super) fn fault(zone: &Zone, seen: &Observation, caches: &Caches) -> Option<Fault> {
-    if caches.has_left && !seen.involves_cluster(zone) {
+    if caches.is_exit_finished(zone, seen) {
         return None;
     }
     let mut secure = seen.parents.iter().filter(|parent| !parent.ds.is_empty());
@@ -75,16 +75,17 @@ fn invalid_server(zone: &Zone, seen: &Observation, parent: &Parent) -> Option<Fa
     }
     let is_valid = |copy: &ZoneCopy| {
         let is_trusted = |key: &Vec<u8>| lists(&zone.name, &records, key) && (copy.is_clusters || !own.contains(key));
-        copy.signers.iter().any(is_trusted) && copy.zone_signer.is_some()
+        copy.signers.iter().any(is_trusted) && !copy.zone_signers.is_empty()
     };
     let answering = || seen.reachable.iter().filter_map(|server| Some((server, server.answer()?)));
     if let Some((bogus, _)) = answering().find(|(_, copy)| !is_valid(copy)) {
         return Some(Fault::Bogus { server: route(bogus), parent: parent.host.clone() });
     }
     let missing_key = answering().find_map(|(server, copy)| {
-        let key = copy.zone_signer.as_ref()?;
         let mut others = answering().filter(|(_, other)| other.is_clusters != copy.is_clusters);
-        let (lacking, _) = others.find(|(_, other)| !other.dnskeys.contains(key))?;
+        // One valid signature suffices (RFC 6840 §5.4).
+        let (lacking, _) =
+            others.find(|(_, other)| !copy.zone_signers.iter().any(|key| other.dnskeys.contains(key)))?;
         Some(Fault::MissingKey { server: route(server), lacking: lacking.host.clone() })
     });
     missing_key.or_else(|| seen.reachable.iter().find(|it| it.is_expired).map(route).map(Fault::Expired))

@@ -78,8 +78,8 @@ pub(super) struct ZoneCopy {
     pub dnskey_ttl: u32,
     /// The keys that sign `dnskeys`.
     pub signers: Vec<Vec<u8>>,
-    /// The key that signs the other records.
-    pub zone_signer: Option<Vec<u8>>,
+    /// The keys that sign the other records.
+    pub zone_signers: Vec<Vec<u8>>,
     /// The DS records that its CDS RRset and its CDNSKEY RRset ask for, if it has them (RFC 7344).
     pub requested_ds: Vec<Vec<Vec<u8>>>,
 }
@@ -163,7 +163,11 @@ pub(super) async fn observe(client: &Client, zone: &Zone) -> Result<Observation,
 async fn reachable(client: &Client, zone: &Zone, parents: &[Parent]) -> Vec<Server> {
     let mut visited = Visited::default();
     let mut found = Vec::new();
-    let mut next = Vec::from_iter(parents.iter().map(|parent| (visited.unvisited(&parent.referral), None)));
+    // A server of the parent that has the zone answers resolvers itself.
+    let sharing = parents.iter().filter(|parent| parent.hides_referral);
+    let sharing = Referral::from_iter(sharing.map(|parent| (parent.host.clone(), BTreeSet::new())));
+    let first = parents.iter().map(|parent| &parent.referral).chain([&sharing]);
+    let mut next = Vec::from_iter(first.map(|referral| (visited.unvisited(referral), None)));
     for _ in 0..MAX_OBSERVED_HOPS {
         let new =
             join_all(next.iter().map(|(referral, via)| servers(client, zone, referral, via.clone()))).await.concat();
@@ -229,7 +233,8 @@ async fn parents(zone: &Zone) -> Result<(Vec<Parent>, bool), Obstacle> {
     let mut distinct = Vec::<Parent>::new();
     for answer in answers.into_iter().flatten().flatten() {
         match distinct.iter_mut().find(|other| other.referral == answer.referral && other.ds == answer.ds) {
-            Some(other) => other.hides_referral |= answer.hides_referral,
+            Some(other) if answer.hides_referral => *other = answer,
+            Some(_) => {}
             None => distinct.push(answer),
         }
     }
@@ -313,10 +318,13 @@ async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<(ZoneCopy, bool)>
         keys.rrset(apex, Rtype::DNSKEY).map(|it| (it.rdatas().to_vec(), it.ttl)).unwrap_or_default();
     let signs = |key: &&Vec<u8>| signature_by(key, &keys, apex, Rtype::DNSKEY).is_some_and(is_current);
     let signature = |key: &Vec<u8>| signature_by(key, &response, apex, Rtype::NS);
-    let zone_signer = dnskeys.iter().find(|key| signature(key).is_some()).cloned();
+    let zone_signers = Vec::from_iter(dnskeys.iter().filter(|key| signature(key).is_some_and(is_current)).cloned());
     let own_signature = own_signature(&response, zone);
     // A DS record makes such a server's answers bogus.
-    let is_expired = own_signature.or_else(|| signature(zone_signer.as_ref()?)).is_some_and(|it| !is_current(it));
+    let is_expired = match own_signature {
+        Some(validity) => !is_current(validity),
+        None => zone_signers.is_empty() && dnskeys.iter().any(|key| signature(key).is_some()),
+    };
     let with_addresses = async |host: Name| {
         let types = ADDRESS_TYPES.into_iter().filter(|_| host.is_within(apex));
         let found = addresses(join_all(types.map(|rtype| records(&host, rtype))).await);
@@ -329,7 +337,7 @@ async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<(ZoneCopy, bool)>
         ns: join_all(hosts(&ns).into_iter().take(MAX_OBSERVED_SERVERS).map(with_addresses)).await.into_iter().collect(),
         ns_ttl: ns.ttl,
         signers: dnskeys.iter().filter(signs).cloned().collect(),
-        zone_signer,
+        zone_signers,
         requested_ds: cds.map(|it| it.rdatas().to_vec()).into_iter().chain(cdnskey).collect(),
         dnskeys,
         dnskey_ttl,

@@ -83,7 +83,7 @@ fn is_active_foreign(key: &KeyReport) -> bool {
 
 impl Situation<'_> {
     pub fn next(&self) -> Step {
-        if self.caches.has_left && !self.seen.involves_cluster(self.zone) {
+        if self.caches.is_exit_finished(self.zone, self.seen) {
             return Step::Left;
         }
         if let [one, other, ..] = &self.seen.parents[..] {
@@ -250,7 +250,8 @@ impl Situation<'_> {
         let with_ds = || [zone.dnskeys(|key| keys.dnskey.contains(&key.record)), self.listed_signers(others)].concat();
         let algorithm = keys.zone_algorithm().map(|algorithm| algorithm.number());
         for (host, copy) in others {
-            require(copy.signers.iter().all(|key| key.get(3) == algorithm.as_ref()), Step::Sign((*host).clone()))?;
+            let is_accepted = |key: &Vec<u8>| own.contains(key) || key.get(3) == algorithm.as_ref();
+            require(copy.dnskeys.iter().all(is_accepted), Step::Sign((*host).clone()))?;
         }
         if keys.rolling {
             // The cluster accepts no foreign key before the rollover ends.

@@ -50,7 +50,7 @@ pub(super) fn server(host: &str, keys: &[u8]) -> Server {
     let ns = [(name(host), [].into())].into();
     let copy = ZoneCopy {
         is_clusters: host == "member",
-        zone_signer: dnskeys.first().cloned(),
+        zone_signers: dnskeys.iter().take(1).cloned().collect(),
         signers,
         dnskeys,
         ns,
@@ -210,6 +210,8 @@ fn a_finished_exit_stays_finished() {
         let guide = Guide::new(zone.clone(), seen(delegated, ds, &other), &mut caches, at(TTL));
         assert_eq!((guide.step, guide.fault), (Step::Left, None));
     }
+    let shared = Observation { obstacle: Some(Obstacle::SharedServer), ..seen(&other, &[OTHER], &other) };
+    assert_eq!(next(&zone, &shared, &mut caches, TTL), Step::Left);
     let first_look = next(&zone, &seen(&other, &[OTHER], &other), &mut Caches::default(), 0);
     assert!(matches!(first_look, Step::Wait(..)), "{first_look:?}");
 }
@@ -325,5 +327,26 @@ fn a_first_look_at_both_ds_records_assumes_a_long_earlier_ttl() {
         let mut caches = Caches::default();
         caches.observe(&zone(Delegation::Public), &seen(&other, ds, &[server("member", &[OWN])]), at(0));
         assert_eq!(caches.ds.settled, at(settled));
+    }
+}
+
+#[test]
+fn a_provider_must_remove_a_published_key_of_another_algorithm() {
+    let mut other = [server("other", &[OTHER, OWN])];
+    other[0].copy.as_mut().unwrap().dnskeys.push(vec![1, 0, 3, 8, 1, 3, 1]);
+    let seen = seen(&other, &[OTHER], &[server("member", &[OWN])]);
+    assert_eq!(next(&zone(Delegation::Public), &seen, &mut Caches::default(), 0), Step::Sign(name("other")));
+}
+
+#[test]
+fn one_published_key_suffices_for_a_server_with_two_signatures() {
+    let mut both = [server("member", &[OWN, 3]), server("other", &[OTHER, 3, OWN])];
+    for is_double in [false, true] {
+        both[1].copy.as_mut().unwrap().zone_signers.extend(is_double.then(|| key(3)));
+        let seen = seen(&both, &[OWN, OTHER], &both[..1]);
+        assert_eq!(
+            Guide::new(zone(Delegation::Public), seen, &mut Caches::default(), at(0)).fault.is_none(),
+            is_double
+        );
     }
 }
