@@ -162,7 +162,8 @@ impl Load {
         };
         let message = format!(
             "the file would change login keys or ACME consents, and {reason}:\n{}Nothing was changed. To apply these \
-             changes too, add --sync-access. To load only the other records, add --skip-access.",
+             changes too, add --sync-access. To load only the other records, add --skip-access. \
+             Neither restores withdrawn access.",
             Difference::of(&plan.effects).text()
         );
         Err(Denial::new("changes-access", &message).with("grants", difference).into())

@@ -186,7 +186,7 @@ impl From<torrens_client::edit::EditError> for EditError {
             Cause::Refused(refused) => Denial::from(refused).into(),
             Cause::TooLarge { bytes, .. } => Refusal::TooLarge { bytes }.into(),
             Cause::Withdrawn(ref grants) => {
-                let remedy = "Nothing was changed. To restore it, add --apply-access. To load the rest of a file, add --skip-access.";
+                let remedy = "Nothing was changed. To restore it, add --apply-access. `title set --file` can load the rest with --skip-access.";
                 Denial::new("changes-access", &format!("{error}\n{remedy}")).with("withdrawn", grants).into()
             }
             other => Failure::from(other).into(),
