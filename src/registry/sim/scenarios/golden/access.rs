@@ -120,9 +120,11 @@ pub(super) fn withdrawals(log: &mut Writer) {
     let grants =
         ["_ssh-user TXT a", "_ssh-host TXT a", "_validation-persist TXT a", "_acme-challenge CNAME a.example."];
     act(log, TITLE, records(TITLE, &grants), &[OWNER], "accepted");
-    let text = |label| Record { name: name(&format!("{label}.{TITLE}")), rtype: Rtype::TXT, rdata: vec![1, b'a'] };
-    let removal = Removal { records: vec![text("_ssh-user"), text("_ssh-host")], ..Removal::default() };
-    act(log, TITLE, AccessRequest::Remove(removal.marked(Withdrawal::Personal)).to_action(), &[OWNER], "accepted");
+    for label in ["_ssh-user", "_ssh-host"] {
+        let record = Record { name: name(&format!("{label}.{TITLE}")), rtype: Rtype::TXT, rdata: vec![1, b'a'] };
+        let removal = Removal { records: vec![record], ..Removal::default() }.marked(Withdrawal::Personal);
+        act(log, TITLE, AccessRequest::Remove(removal).to_action(), &[OWNER], "accepted");
+    }
     act(log, TITLE, Action::Transfer { to: key(NEW_OWNER).public() }, &[OWNER], "accepted");
     act(log, TITLE, Action::Accept, &[NEW_OWNER], "accepted");
     assert_eq!(log.reader.machine.directory().withdrawn_grants(&name(TITLE)).len(), 2);
