@@ -106,6 +106,14 @@ fn a_state_sync_completes_during_a_flood_of_commits() {
     assert!(report.counts.contains_key("state sync"));
 }
 
+#[test]
+#[ignore = "long"]
+fn a_change_completes_after_one_whose_newcomer_refused_every_member() {
+    let report = crate::epochs::run(270_108_600_057, None, keyring());
+    assert_sound(&report, &Options::default());
+    assert!(report.counts.contains_key("newcomer cut off") && report.counts.contains_key("epoch closed"));
+}
+
 /// The faulty set is one of the structure's, and may have more than a third of the replicas.
 #[test]
 fn a_general_structure_tolerates_a_whole_fail_prone_set() {

@@ -19,6 +19,15 @@ const TICKS_PER_POLL: u64 = 4;
 /// The gate keeps the encoding of each deferred message.
 pub type Comparing = (Monitor, Gate<Arc<[u8]>>);
 
+/// How a Byzantine node answers one peer's comparisons.
+#[derive(Clone, Copy)]
+enum Lie {
+    Silence,
+    Refusal,
+    Conflict,
+    Ahead,
+}
+
 impl Cluster {
     /// Gives a node a new monitor for the database that it has opened. Its gate outlasts a state sync.
     pub(super) fn start_monitor(&mut self, id: NodeId) {
@@ -113,15 +122,40 @@ impl Cluster {
         }
     }
 
-    /// What a Byzantine member sends instead. It is truthful to most peers, because the others ignore its attacks.
+    /// Whether the transition waits for a Byzantine newcomer whose lies make every correct member ignore it.
+    pub(crate) fn has_cut_off_newcomer(&self) -> bool {
+        let transition = self.newest().and_then(|machine| machine.epochs().transition.as_ref());
+        let Some(transition) = transition.filter(|_| self.features.compares_histories) else { return false };
+        let members = self.members();
+        let has_role = |id: ReplicaId, role| self.nodes.get(&id.into()).is_some_and(|node| node.role == role);
+        let is_cut_off = |newcomer: ReplicaId| {
+            let ignores = |member| matches!(self.lie(newcomer, member), Some(Lie::Silence | Lie::Conflict));
+            has_role(newcomer, Role::Byzantine)
+                && members.iter().all(|&member| has_role(member, Role::Byzantine) || ignores(member))
+        };
+        transition
+            .members
+            .iter()
+            .any(|it| it.new_keys.is_none() && !members.contains(&it.peer_id) && is_cut_off(it.peer_id))
+    }
+
+    /// A Byzantine member is truthful to most peers, because the others ignore its attacks.
+    fn lie(&self, from: ReplicaId, to: ReplicaId) -> Option<Lie> {
+        let draw = Stream::new(self.seed, "false history", u64::from(from.0) << 8 | u64::from(to.0)).below(10);
+        [Lie::Silence, Lie::Refusal, Lie::Conflict, Lie::Ahead].get(draw as usize).copied()
+    }
+
+    /// What a Byzantine member sends instead.
     fn falsify(&self, id: NodeId, to: ReplicaId, truth: PeerMessage) -> Option<PeerMessage> {
         let Some(mut message) = Message::decode(&truth) else { return Some(truth) };
-        match Stream::new(self.seed, "false history", u64::from(id.peer.0) << 8 | u64::from(to.0)).below(10) {
-            0 => return None,
-            1 => return Some(REFUSAL),
-            2 => message.answer.iter_mut().for_each(|answer| (answer.conflicts, answer.has_quorum) = (true, true)),
-            3 => message.summary.progress.position = u64::MAX,
-            _ => {}
+        match self.lie(id.peer, to) {
+            Some(Lie::Silence) => return None,
+            Some(Lie::Refusal) => return Some(REFUSAL),
+            Some(Lie::Conflict) => {
+                message.answer.iter_mut().for_each(|answer| (answer.conflicts, answer.has_quorum) = (true, true));
+            }
+            Some(Lie::Ahead) => message.summary.progress.position = u64::MAX,
+            None => {}
         }
         Some(message.encode())
     }

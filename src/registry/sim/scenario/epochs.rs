@@ -89,7 +89,18 @@ impl Cluster {
             // It may be too late.
             let _ = self.cancel()?;
         }
-        self.run_until("the transition has ended", |cluster| cluster.is_current() && cluster.phase().is_none())?;
+        let has_ended = |cluster: &Self| cluster.is_current() && cluster.phase().is_none();
+        self.run_until("the transition has ended", |cluster| has_ended(cluster) || cluster.has_cut_off_newcomer())?;
+        // Nobody can admit a newcomer that refuses every member. The operators cancel, and the next change must succeed.
+        if !has_ended(self) {
+            self.count("newcomer cut off");
+            self.run_for(rng.below(12 * TICK))?;
+            // A Byzantine member may have served it meanwhile.
+            let _ = self.cancel()?;
+            self.run_until("the cancelled transition has ended", |cluster| has_ended(cluster))?;
+            self.await_epoch(self.configuration().epoch)?;
+            return self.take(Step::Refresh, rng);
+        }
         let reached = self.configuration().epoch;
         if step != Step::Cancelled && (reached > epoch) == (step == Step::Expired) {
             return Err(Stop::violation("validity", format!("{step:?} ended in epoch {reached}")));
