@@ -66,7 +66,9 @@ class Scenario:
         # The cluster first runs in the past, which gives the proxy genuine signatures that have expired.
         lab.clock_offset = -28 * clock.DAY
         policy = "".join(f'[zone."{it}."]\nalgorithm = "{ZONES[it][0]}"\ndenial = "{ZONES[it][1]}"\n' for it in zones)
-        self.cluster.found(policy=policy, records=files[0], other_zones=dict(zip(zones[1:], files[1:], strict=True)))
+        other_zones = dict(zip(zones[1:], files[1:], strict=True))
+        # Earlier releases cannot install a P-384 root.
+        self.cluster.found(policy=policy, records=files[0], other_zones=other_zones, options=["--ca-algorithm=p256"])
         for member in self.cluster.members:
             settings = member.directory / "replica.toml"
             settings.write_text(settings.read_text().replace(':53"', f':{HIDDEN_PORT}"'))
@@ -131,7 +133,7 @@ class Scenario:
 
     def _join(self, host: Workstation, run: Run, releases: Mapping[str, Path]) -> None:
         install = f"torrens trust install --yes {self.cluster.members[0].address}:{HTTP_PORT}"
-        install += f" --fingerprint '{self.cluster.fingerprint()}'"
+        install += f" --fingerprint '{self.cluster.fingerprint(is_for_release=bool(run.release))}'"
         with host.running(releases[run.release]) if run.release else contextlib.nullcontext():
             resolvers.set_up(host, run.configuration, install, self.internet.root_anchor)
         if run.migrates:

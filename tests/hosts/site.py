@@ -16,8 +16,9 @@ UPSTREAM = Answer("NOERROR", False, ["192.0.2.99"])
 
 
 class Site:
-    def __init__(self, lab: Lab, algorithm: str) -> None:
+    def __init__(self, lab: Lab, algorithm: str, ca_algorithm: str = "p384") -> None:
         self.lab, self.algorithm = lab, algorithm
+        self.ca_algorithm = ca_algorithm
         self.cluster = Cluster(lab)
         self.command = ""
 
@@ -28,6 +29,7 @@ class Site:
         self.cluster.found(
             algorithm=self.algorithm,
             policy='max-ttl = 2\nnotice = "0s"\nvalidity = "20d"\nrenewal = "2d"\nbackdating = "9d"',
+            options=[f"--ca-algorithm={self.ca_algorithm}"],
         )
         self.cluster.start_all()
         url = f"https://{self.cluster.members[0].address}:{HTTP_PORT}"

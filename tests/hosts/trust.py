@@ -27,7 +27,8 @@ class Scenario(Site):
     def __init__(
         self, lab: Lab, image: Path, algorithm: str, containers: contextlib.ExitStack, releases: Mapping[str, Path]
     ) -> None:
-        super().__init__(lab, algorithm)
+        # Earlier releases cannot install a P-384 root. The roots that the scenario adds later are on that curve.
+        super().__init__(lab, algorithm, "p256")
         self.server = containers.enter_context(Container(lab, image, "server"))
         self.hosts = [containers.enter_context(Workstation(lab, image, resolver)) for resolver in RESOLVERS]
         self.upgraded = [containers.enter_context(UpgradedWorkstation(lab, image, it, releases[it])) for it in RELEASES]
@@ -177,8 +178,9 @@ class Scenario(Site):
             equal(host.addresses(f"{NAME}.lan"), set(), "what a program with the old search list would get")
 
     def upgrade(self) -> None:
+        command = self.command.replace(self.cluster.fingerprint(), self.cluster.fingerprint(is_for_release=True))
         for host in self.upgraded:
-            host.join_and_upgrade(self.command)
+            host.join_and_upgrade(command)
             self.check_works(host)
         second_root = operators.add_root(self.cluster, "same-zones")
         for host in self.upgraded:

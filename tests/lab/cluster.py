@@ -155,8 +155,10 @@ class Cluster:
     def ds_records(self) -> list[str]:
         return self.lab.run("torrens", "ds", self.zone).stdout.strip().splitlines()
 
-    def fingerprint(self) -> str:
-        return str(self.lab.json("trust", "show", "--cluster", self.file)["full_fingerprint"])
+    def fingerprint(self, is_for_release: bool = False) -> str:
+        """Releases up to 0.1.2 accept only the first five groups."""
+        field = "fingerprint" if is_for_release else "full_fingerprint"
+        return str(self.lab.json("trust", "show", "--cluster", self.file)[field])
 
     def quorum(self) -> Sequence[Member]:
         return self.members[: len(self.members) - (len(self.members) - 1) // 3]
