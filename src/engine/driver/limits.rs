@@ -71,9 +71,11 @@ pub const MIN_VAIN_BYTES: usize = 4 * 1024;
 pub const FETCH_ANSWER: usize = MAX_BLOCKS_ANSWER / 2;
 /// Rounds of blocks in the first answer of a wait, and after a lost one: about 5 KiB with four members and no payloads.
 pub(crate) const FIRST_ANSWER_ROUNDS: usize = 4;
+/// The same for a peer that reports being behind, but is not waited for.
+pub(crate) const FIRST_CATCH_UP_ROUNDS: usize = 32;
 /// Ticks that an answer should take: more than a round trip, but not so long that its recipient asks a second peer.
 pub(crate) const ANSWER_TICKS: std::ops::Range<u64> = 4..RANGE_HEDGE_TICKS + 2;
-/// The same after several links have broken. The second round names the blocks that are missing from the first.
+/// Rounds in an answer after several links have broken. The second round names the blocks that are missing from the first.
 pub(crate) const MIN_ANSWER_ROUNDS: usize = 2;
 /// Blocks from one peer that are verified per tick without entering the graph, because they are invalid, over a limit
 /// or ahead of their parents. A correct peer sends a few dozen. 256 checks take about 15 ms, a sixteenth of a tick.
@@ -185,6 +187,8 @@ pub(crate) const RANGE_HEDGE_TICKS: u64 = 8;
 pub(crate) const MAX_FETCH_WAIT_TICKS: u64 = 20;
 /// Ticks after which a deferred request leaves without an echo. A link that is silent for so long is closed.
 pub(crate) const MAX_ECHO_TICKS: u64 = 120;
+/// Ticks in which the minimum bandwidth carries a full answer, with a margin for other traffic: 6 s.
+pub(crate) const FULL_ANSWER_TICKS: u64 = 24;
 /// Ticks after which a request counts as lost without an echo. At 70 kbit/s, a megabyte arrives sooner.
 pub(crate) const MAX_ANSWER_TICKS: u64 = 480;
 /// Ticks of a link's delay that distance can explain.

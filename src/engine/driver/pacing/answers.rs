@@ -5,7 +5,7 @@
 //! start. They double while the peer takes them in quickly, and halve if it is slow or its link breaks without progress.
 //! Every release asks again for what an answer leaves out.
 
-use crate::limits::{ANSWER_TICKS, FIRST_ANSWER_ROUNDS, MIN_ANSWER_ROUNDS};
+use crate::limits::{ANSWER_TICKS, FIRST_ANSWER_ROUNDS, FIRST_CATCH_UP_ROUNDS, MIN_ANSWER_ROUNDS};
 
 /// It counts rounds, because the sizes of stored blocks are unknown when an answer is planned.
 pub(crate) struct AnswerWindow {
@@ -55,6 +55,14 @@ impl AnswerWindow {
         }
     }
 
+    /// Handles a peer that reports being behind. Blocks that are still queued for it often make most of a full answer
+    /// redundant, so its answers also start small.
+    pub fn note_behind(&mut self) {
+        if self.rounds == usize::MAX {
+            self.rounds = FIRST_CATCH_UP_ROUNDS;
+        }
+    }
+
     pub fn answered(&mut self, was_shortened: bool) {
         self.last.iter_mut().for_each(|last| last.was_shortened |= was_shortened);
     }
@@ -83,6 +91,19 @@ mod tests {
             }
             window.set_awaited(false);
             assert!(window.open(reached, reached / rounds_per_tick) >= usize::MAX / 2);
+        }
+    }
+
+    #[test]
+    fn answers_to_a_fast_peer_that_is_behind_soon_grow_again() {
+        let mut window = AnswerWindow::default();
+        let mut reached = 0;
+        for doublings in 0..8 {
+            window.note_behind();
+            let rounds = window.open(reached, 0);
+            assert_eq!(rounds, FIRST_CATCH_UP_ROUNDS << doublings);
+            window.answered(true);
+            reached += rounds as u64;
         }
     }
 

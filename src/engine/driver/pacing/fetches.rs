@@ -201,7 +201,7 @@ impl Pacer {
             _ => tick,
         };
         let mark = if is_prompt { Mark::default() } else { link.probes.mark() };
-        let patience = if refs.is_empty() { link.backlog.patience(tick) } else { 0 };
+        let patience = if refs.is_empty() { link.backlog.range_patience(tick) } else { 0 };
         for wanted in wanted {
             let new = Deferred {
                 goal,
