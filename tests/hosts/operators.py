@@ -82,15 +82,29 @@ def add_root(cluster: Cluster, name: str) -> Path:
 
 
 def certify_issuer(cluster: Cluster, name: str, number: int) -> None:
-    """Has the root from `add_root(cluster, name)` sign the issuing CA."""
+    """Has the root from `add_root(cluster, name)`, or the founding root 0, sign the issuing CA."""
     lab, directory = cluster.lab, f"{name}-signing"
     lab.run("torrens", "root", "request", directory, f"--root={number}", "--signers=0,1,2")
     request = lab.json("root", "show", directory, "--check")["fingerprint"]
     for _ in range(6):
         for seat, member in enumerate(cluster.quorum()):
-            options = (f"--share={name}-{seat}.key", f"--fingerprint={request}")
+            share = f"{name}-{seat}.key" if number else member.directory / "root-share.key"
+            options = (f"--share={share}", f"--fingerprint={request}")
             lab.run("torrens", "root", "sign", directory, *options, on=member.machine, check=False)
     cluster.members[0].run("root", "submit", directory)
+
+
+def roll_issuer(cluster: Cluster) -> None:
+    """Moves from the founding issuer to one on P-384, which a P-384 root can certify."""
+    cluster.pass_proposal("roll-issuer")
+
+    def status() -> str:
+        return cluster.lab.run("torrens", "status", check=False).stdout
+
+    wait.until("the new issuer's keys", lambda: "waiting for the operators" in status(), 300)
+    certify_issuer(cluster, "founding", 0)
+    wait.until("the new issuer's CRL", lambda: " starting" in status(), 300)
+    cluster.pass_proposal("activate-issuer", "1")
 
 
 def advance_clocks(cluster: Cluster, seconds: int) -> None:

@@ -27,7 +27,7 @@ class Scenario(Site):
     def __init__(
         self, lab: Lab, image: Path, algorithm: str, containers: contextlib.ExitStack, releases: Mapping[str, Path]
     ) -> None:
-        # Earlier releases cannot install a P-384 root. The roots that the scenario adds later are on that curve.
+        # Earlier releases cannot install a P-384 root. The scenario moves to that curve once they are upgraded.
         super().__init__(lab, algorithm, "p256")
         self.server = containers.enter_context(Container(lab, image, "server"))
         self.hosts = [containers.enter_context(Workstation(lab, image, resolver)) for resolver in RESOLVERS]
@@ -182,6 +182,7 @@ class Scenario(Site):
         for host in self.upgraded:
             host.join_and_upgrade(command)
             self.check_works(host)
+        operators.roll_issuer(self.cluster)
         second_root = operators.add_root(self.cluster, "same-zones")
         for host in self.upgraded:
             assert host.update() == ("0" if host.has_unbound else "1") and host.trusts(second_root)
