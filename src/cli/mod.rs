@@ -82,7 +82,7 @@ enum Command {
     /// Manage owner keys, and publish or look up the SSH, signing and TLS keys of a name
     #[command(
         subcommand,
-        after_help = "Examples:\n  torrens key generate --out alice.key\n  torrens key show alice.key"
+        after_help = "Examples:\n  torrens key generate --post-quantum --out alice.key\n  torrens key show alice.key"
     )]
     Key(key::Command),
     /// Register, update, transfer and look up names (a title is a registered name with its subdomains)

@@ -6,6 +6,7 @@
 import base64
 import hashlib
 import http.client
+import itertools
 import json
 import os
 import random
@@ -14,20 +15,22 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
+from unittest import mock
 
 import verify_owner_signatures as reference
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from receipts import VECTORS, Case
 from verify_owner_signatures import KeySet, Kind, Parties, Quorum, Tag
-from verify_receipt import InvalidError, Json, decode, verify, wire
+from verify_receipt import InvalidError, Json, decode, hash_parts, verify, wire
 
 TITLE = "alice.names.example."
 DEEDS = int(os.environ.get("TORRENS_DEEDS", "150"))
 ORIGIN = b"http://torrens.localhost:28461"
 SIGNATURE_FAULTS = ("forged", "high-s", "origin", "no-user", "repeated-signer", "trailing-byte")
 INVALID = (*SIGNATURE_FAULTS, "other-title", "other-action")
+POST_QUANTUM_FAULTS = ("stripped", "padding", "ed25519-half", "ml-dsa-half", "long-ml-dsa", "other-pair")
 VALID = ("honest", "spliced", "mismarked", "copied", "stranger", "other-cluster", "no-request", "merged")
 
 
@@ -89,9 +92,29 @@ class Signer:
         return self.key + r.to_bytes(32) + s.to_bytes(32), self.point + assertion
 
 
+class PostQuantumSigner:
+    def __init__(self, secret: bytes) -> None:
+        curve_seed, ml_dsa_seed = (hash_parts(f"post-quantum key: {it} seed", secret) for it in ("Ed25519", "ML-DSA"))
+        self.software = ed25519.Ed25519PrivateKey.from_private_bytes(curve_seed)
+        self.ml_dsa = mldsa.MLDSA65PrivateKey.from_seed_bytes(ml_dsa_seed)
+        self.pair = self.software.public_key().public_bytes_raw(), self.ml_dsa.public_key().public_bytes_raw()
+        self.key = reference.post_quantum_identity(*self.pair)
+
+    def sign(self, message: bytes, fault: str) -> tuple[bytes, bytes]:
+        signer = PostQuantumSigner(bytes(32)) if fault == "other-pair" else self
+        # `t` covers even a wrong `s`, so that only the Ed25519 check can reject it.
+        s = signer.software.sign(message[1:] if fault == "ed25519-half" else message)
+        t = signer.ml_dsa.sign(hash_parts("post-quantum signature", self.key, message, s))
+        t = bytes([t[0] ^ (fault == "ml-dsa-half")]) + t[1:] + b"\0" * (fault == "long-ml-dsa")
+        point = signer.pair[0] + (fault == "padding").to_bytes(32)
+        return self.key + s, b"" if fault == "stripped" else point + b"\1" + string(signer.pair[1]) + string(t)
+
+
 KINDS = ["passkey", "p256", "security-key", *["ed25519"] * 5]
-SIGNERS = {it.key: it for it in (Signer(seed, kind) for seed, kind in enumerate(KINDS, 1))}
-KEYS = list(SIGNERS)
+CURVE = {it.key: it for it in (Signer(seed, kind) for seed, kind in enumerate(KINDS, 1))}
+POST_QUANTUM = {it.key: it for it in (PostQuantumSigner(bytes([seed]) * 32) for seed in range(1, 7))}
+SIGNERS = CURVE | POST_QUANTUM
+KEYS = list(CURVE)
 
 
 def sign(body: bytes, keys: list[bytes], fault: str = "") -> bytes:
@@ -126,6 +149,8 @@ class History:
 
     def __init__(self, seed: int, network: bytes, fault: str) -> None:
         self.random, self.network, self.fault = random.Random(seed), network, fault
+        # A post-quantum chain is rare unless most keys are post-quantum.
+        self.keys = [*POST_QUANTUM, KEYS[0], KEYS[-1]] if seed % 3 == 1 else KEYS
         self.steps: list[Step] = []
         self.register()
         for _ in range(self.random.randint(2, 7)):
@@ -148,7 +173,7 @@ class History:
     def authorized(self, action: bytes) -> bytes:
         parties = self.random.choices([it for it in self.steps[-1].result if it.keys], k=2)
         keys = [key for it in parties for key in self.random.sample(sorted(it.keys), it.threshold)]
-        return self.signed(action, [self.random.choice(KEYS)] if self.strikes("stranger") else keys)
+        return self.signed(action, [self.random.choice(self.keys)] if self.strikes("stranger") else keys)
 
     def marked(self, parties: Parties, kind: Kind, named: Sequence[int] = (0, 1, 2)) -> bytes:
         sets, mark = [(it.threshold, sorted(it.keys)) for it in parties], bytearray([kind, *bytes(7)])
@@ -170,18 +195,18 @@ class History:
         self.steps.append(Step(signed, None if self.strikes("no-request") else request, result))
 
     def quorum(self) -> Quorum:
-        keys = self.random.sample(KEYS, self.random.randint(1, 3))
+        keys = self.random.sample(self.keys, self.random.randint(1, 3))
         return Quorum(self.random.randint(1, len(keys)), frozenset(keys))
 
     def register(self) -> None:
-        owner, guest = self.random.sample(KEYS, 2)
+        owner, guest = self.random.sample(self.keys, 2)
         invited = bytes([Tag.REGISTER_WITH, 1]) + guest + bytes(65), [owner, guest]
         forms = [(bytes([Tag.REGISTER]), [owner]), (bytes([Tag.REGISTER_WITH, 2, 7, 9]), [owner]), invited]
         self.add(self.signed(*self.random.choice(forms)), None, reference.sole_owner(owner))
 
     def request(self, action: bytes, result: Parties) -> None:
         if tag := self.random.choice([None, None, None, Tag.COMPLETE, Tag.COMPLETE_WITH_CERTIFICATES]):
-            self.add(self.signed(bytes([tag]), [self.random.choice(KEYS)]), self.authorized(action), result)
+            self.add(self.signed(bytes([tag]), [self.random.choice(self.keys)]), self.authorized(action), result)
         else:
             self.add(self.authorized(action), None, result)
 
@@ -195,8 +220,8 @@ class History:
         self.add(self.authorized(self.marked(parties, Kind.DECLARATION)), None, parties)
 
     def sell(self) -> None:
-        keys = self.random.sample(KEYS, self.random.randint(1, 2))
-        to = self.random.choice(KEYS) if self.strikes("stranger") else keys[0]
+        keys = self.random.sample(self.keys, self.random.randint(1, 2))
+        to = self.random.choice(self.keys) if self.strikes("stranger") else keys[0]
         offer = (
             bytes([Tag.TRANSFER]) + to if self.strikes("copied") else self.marked(reference.sole_owner(to), Kind.OFFER)
         )
@@ -233,9 +258,8 @@ class DeedCase(Case):
             return None
         actual = json.loads(self.torrens(command, status=0 if start and expected["reaches_owners"] else 1))
         steps = [{field: step[field] for field in ("empowered", "cluster_says")} for step in actual["steps"]]
-        self.assertEqual(
-            {"title": actual["name"], "steps": steps, "reaches_owners": actual["reaches_owners"]}, expected
-        )
+        verdicts = {field: actual[field] for field in ("reaches_owners", "post_quantum")}
+        self.assertEqual({"title": actual["name"], "steps": steps, **verdicts}, expected)
         return expected
 
 
@@ -259,7 +283,38 @@ class Generated(DeedCase):
                     if found:
                         seen.update(mark for step in found["steps"] for mark in step["cluster_says"])
                         seen[f"from: {bool(start)}, reaches: {found['reaches_owners']}"] += 1
-        self.assertEqual(sum(count >= 10 for count in seen.values()), 5 + 4, f"a mark or verdict is rare: {seen}")
+                        seen["post-quantum"] += found["post_quantum"]
+        self.assertEqual(sum(count >= 10 for count in seen.values()), 5 + 4 + 1, f"a mark or verdict is rare: {seen}")
+
+    def test_a_generated_post_quantum_key_signs_only_with_an_intact_entry(self) -> None:
+        self.use(VECTORS / "cluster.toml")
+        self.torrens("key generate --post-quantum --out key")
+        begin, *lines, _end = (self.directory / "key").read_text().splitlines()
+        self.assertEqual(begin, "-----BEGIN TORRENS POST QUANTUM PRIVATE KEY-----")
+        signer = PostQuantumSigner(decode("".join(lines)))
+        self.assertEqual(self.torrens("key show key").strip(), reference.key_text(signer.key))
+
+        self.enterContext(mock.patch.dict(SIGNERS, {signer.key: signer}))
+        body = operation(bytes.fromhex(self.cluster["network"]), bytes([Tag.REGISTER]))
+        parties = reference.sole_owner(signer.key)
+        for fault in ("", *POST_QUANTUM_FAULTS):
+            for others in ([], [KEYS[-1]], [KEYS[-1], KEYS[0]]):
+                with self.subTest(fault=fault, others=len(others)):
+                    step = Step(sign(body, [signer.key, *others], fault), None, parties)
+                    found = self.compare(deed_text([step]), parties.owners)
+                    self.assertEqual(found and found["post_quantum"], None if fault else True)
+
+    def test_an_offer_to_a_curve_key_spoils_only_the_chain_from_the_seller(self) -> None:
+        self.use(VECTORS / "cluster.toml")
+        network, (seller, buyer, code, *_) = bytes.fromhex(self.cluster["network"]), POST_QUANTUM
+        before, after = reference.sole_owner(seller), reference.sole_owner(buyer)
+        register = Step(sign(operation(network, bytes([Tag.REGISTER])), [seller]), None, before)
+        for to, tag in itertools.product((code, KEYS[-1]), (Tag.ACCEPT, Tag.ACCEPT_WITH_CERTIFICATES)):
+            offer = protect([(1, [to]), (0, []), (0, [])], bytes([Kind.OFFER, 1, 1]))
+            accept = sign(operation(network, bytes([tag])), [to, buyer])
+            text = deed_text([register, Step(accept, sign(operation(network, offer), [seller]), after)])
+            found = [self.compare(text, it.owners) for it in (before, after)]
+            self.assertEqual([facts and facts["post_quantum"] for facts in found], [to == code, True])
 
 
 class Live(DeedCase):
@@ -267,7 +322,7 @@ class Live(DeedCase):
         self.use(Path(os.environ["TORRENS_CLUSTER"]))
         self.network = bytes.fromhex(self.cluster["network"])
         for key in "abcr":
-            self.torrens(f"key generate --out {key}.key")
+            self.torrens(f"key generate --out {key}.key" + " --post-quantum" * (key in "bc"))
         self.keys = {key: self.torrens(f"key show {key}.key").strip() for key in "abcr"}
 
     def owners(self, keys: str) -> Quorum:
@@ -307,12 +362,13 @@ class Live(DeedCase):
         self.assertFalse(any(key["signed"] for key in reference.verify_keys(foreign, bytes(32), title, entries)))
         return signed
 
-    def anchors(self) -> list[str]:
-        """Returns the owners from whom the deed reaches the current ones."""
+    def anchors(self, post_quantum: Sequence[str] = ()) -> list[str]:
+        """Returns the owners from whom the deed reaches the current ones, and checks whose chain is post-quantum."""
         self.torrens(f"title prove {TITLE} --deeds --out deed")
         text = (self.directory / "deed").read_text()
         self.assertIsNotNone(self.compare(text, None))
         found = {keys: self.compare(text, self.owners(keys)) for keys in ("a", "ab", "b", "c", "r")}
+        self.assertCountEqual([keys for keys, facts in found.items() if facts and facts["post_quantum"]], post_quantum)
         return [keys for keys, facts in found.items() if facts and facts["reaches_owners"]]
 
     def test_both_verifiers_follow_what_the_owners_did(self) -> None:
@@ -334,15 +390,17 @@ class Live(DeedCase):
         self.torrens(f"title protect {TITLE} {both} --owner a.key --owner b.key --threshold 2")
         self.assertEqual((self.look_up("a"), self.look_up("ab")), (None, set()))
         self.torrens(f"{publish} {both} 2.pub")
-        self.assertEqual((self.look_up("ab"), self.anchors()), ({third}, ["a", "ab"]))
+        self.assertEqual((self.look_up("ab"), self.anchors(post_quantum=["ab"])), ({third}, ["a", "ab"]))
 
         self.torrens(f"title declare {TITLE} {both} --owner a.key --owner b.key --threshold 2")
         self.torrens(f"title transfer {TITLE} {both} --to {self.keys['c']}")
         self.torrens(f"title accept {TITLE} --key c.key")
-        self.assertEqual((self.look_up("c"), self.anchors()), (set(), ["a", "ab", "c"]))
+        self.assertEqual((self.look_up("c"), self.anchors(post_quantum=["ab", "c"])), (set(), ["a", "ab", "c"]))
+        self.torrens(f"{publish} --key c.key 0.pub")
+        self.assertEqual(self.look_up("c"), {first})
         self.torrens(f"title protect {TITLE} --key c.key --key r.key --recovery r.key --delay 7d")
         self.torrens(f"title rekey {TITLE} --key c.key --key r.key --new-key b.key")
-        self.assertEqual(self.anchors(), ["a", "ab", "b", "c"])
+        self.assertEqual(self.anchors(post_quantum=["b"]), ["a", "ab", "b", "c"])
 
         self.torrens("title register buyer.names.example --key a.key")
         self.torrens(f"title transfer {TITLE} --key b.key --key r.key --to buyer.names.example --yes")

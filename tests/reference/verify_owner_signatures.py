@@ -24,13 +24,15 @@ from typing import NamedTuple
 
 import verify_receipt
 from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 from verify_receipt import InvalidError, Json, Reader, decode, hash_parts, require, unique_fields, wire
 
 SEVERAL, HARDWARE = b"torrens: signed by several keys ", b"torrens: signed by hardware keys"
 MAX_OPERATION, MAX_SIGNERS, MARK_BITS = 73_728, 8, 8
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
+POST_QUANTUM_PREFIX, ML_DSA_KEY, ML_DSA_SIGNATURE = b"\x3d\x0b\xf5", 1952, 3309
+FIELD = 2**255 - 19
 TXT, SSHFP, TLSA = 16, 44, 52
 PIN_PREFIX = "torrens-signed-pin:"
 
@@ -69,6 +71,9 @@ class Quorum(NamedTuple):
 
     def is_met_by(self, signers: Iterable[bytes]) -> bool:
         return 0 < self.threshold <= len(self.keys.intersection(signers))
+
+    def is_post_quantum(self) -> bool:
+        return not self.keys or sum(not is_post_quantum(key) for key in self.keys) < self.threshold
 
     def encode(self) -> bytes:
         return bytes([self.threshold, len(self.keys)]) + b"".join(sorted(self.keys))
@@ -208,18 +213,40 @@ def read_mark(sets: list[KeySet], is_bare: bool) -> Claim:
 
 
 @functools.lru_cache
+def decompress(point: bytes) -> tuple[int, int] | None:
+    """Returns x^2 and y, if the bytes are a point of edwards25519."""
+    y = int.from_bytes(point, "little") % 2**255 % FIELD
+    xx = (y * y - 1) * pow(1 - 121665 * pow(121666, -1, FIELD) * y * y, -1, FIELD) % FIELD
+    return (xx, y) if pow(xx, FIELD // 2, FIELD) in (0, 1) else None
+
+
 def is_usable(point: bytes) -> bool:
     """Whether the bytes encode a point of edwards25519 that does not have small order."""
-    p, y = 2**255 - 19, int.from_bytes(point, "little") % 2**255
-    xx = (y * y - 1) * pow(1 - 121665 * pow(121666, -1, p) * y * y, -1, p) % p
+    xx, y = decompress(point) or (0, 0)
     # Orders 1 and 2 have x = 0, order 4 has y = 0, and order 8 has x^2 = -y^2.
-    return pow(xx, p // 2, p) == 1 and y * (xx + y * y) % p != 0
+    return xx * y * (xx + y * y) % FIELD != 0
+
+
+def is_post_quantum(key: bytes) -> bool:
+    return key.startswith(POST_QUANTUM_PREFIX) and not decompress(key)
+
+
+def post_quantum_identity(curve_key: bytes, ml_dsa_key: bytes) -> bytes:
+    pair = hash_parts("post-quantum key", curve_key, ml_dsa_key)
+    digests = (hash_parts("post-quantum identity", pair, i.to_bytes(8)) for i in itertools.count())
+    return next(filter(is_post_quantum, (POST_QUANTUM_PREFIX + digest[:29] for digest in digests)))
 
 
 def identity(point: bytes) -> bytes:
     return next(
         filter(is_usable, (hash_parts("identity of a P-256 key", point, i.to_bytes(8)) for i in itertools.count()))
     )
+
+
+def entry_identity(point: bytes, assertion: Assertion | None) -> bytes:
+    if assertion and len(assertion[0]) == ML_DSA_KEY:
+        return post_quantum_identity(point[:32], assertion[0])
+    return identity(point)
 
 
 def base64url(data: bytes) -> bytes:
@@ -230,6 +257,19 @@ def signed_message(signers: Sequence[bytes], operation: bytes) -> bytes:
     if len(signers) == 1:
         return hash_parts("operation signature", signers[0], operation)
     return hash_parts("operation of several signers", bytes([len(signers)]) + b"".join(signers), operation)
+
+
+def verify_ed25519(key: bytes, message: bytes, signature: bytes) -> None:
+    require(is_usable(key) and is_usable(signature[:32]), "a point is not usable")
+    ed25519.Ed25519PublicKey.from_public_bytes(key).verify(signature, message)
+
+
+def verify_post_quantum(key: bytes, point: bytes, assertion: Assertion, message: bytes, signature: bytes) -> None:
+    ml_dsa_key, ml_dsa_signature = assertion
+    require(point[32:] == bytes(32) and len(ml_dsa_signature) == ML_DSA_SIGNATURE, "malformed post-quantum entry")
+    verify_ed25519(point[:32], message, signature)
+    covered = hash_parts("post-quantum signature", key, message, signature)
+    mldsa.MLDSA65PublicKey.from_public_bytes(ml_dsa_key).verify(ml_dsa_signature, covered)
 
 
 def verify_hardware(point: bytes, assertion: Assertion | None, message: bytes, signature: bytes) -> None:
@@ -269,11 +309,14 @@ def authenticate(data: bytes) -> Operation:
     message = signed_message(signers, body)
     try:
         for key, signature in signatures:
-            if hardware and identity(hardware[0][0]) == key:
-                verify_hardware(*hardware.pop(0), message, signature)
+            if not hardware or entry_identity(*hardware[0]) != key:
+                verify_ed25519(key, message, signature)
+                continue
+            point, assertion = hardware.pop(0)
+            if assertion and len(assertion[0]) == ML_DSA_KEY:
+                verify_post_quantum(key, point, assertion, message, signature)
             else:
-                require(is_usable(key) and is_usable(signature[:32]), "a point is not usable")
-                ed25519.Ed25519PublicKey.from_public_bytes(key).verify(signature, message)
+                verify_hardware(point, assertion, message, signature)
     except InvalidSignature as error:
         raise InvalidError("a signature is wrong") from error
     require(not hardware, "a hardware key is not a signer")
@@ -372,7 +415,7 @@ def verify_deed(text: str | bytes, trusted: Sequence[bytes], start: Quorum | Non
     except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
         raise InvalidError(f"malformed: {error!a}") from error
 
-    empowered, anchored, findings = Parties(), False, []
+    empowered, anchored, post_quantum, findings = Parties(), False, False, []
     for operation, request, result in steps:
         signed = [operation, request or operation]
         require(all(it.title == title for it in signed), "a step is for another title")
@@ -383,8 +426,12 @@ def verify_deed(text: str | bytes, trusted: Sequence[bytes], start: Quorum | Non
         anchored = anchored and links > 0
         if start and ours and not anchored and claim.asked.owners == start and start.is_met_by(holders):
             anchored, empowered = True, empower(claim, Parties(start))
+            post_quantum = start.is_post_quantum()
         else:
             empowered = empower(claim, empowered if links else Parties()) if ours else Parties()
+            if operation.tag in (Tag.ACCEPT, Tag.ACCEPT_WITH_CERTIFICATES):
+                post_quantum &= is_post_quantum(operation.signers[0])
+        post_quantum &= all(party.is_post_quantum() for party in empowered)
         says = {
             "new-chain": not links,
             "other-cluster": any(it.network != trusted[0] for it in signed),
@@ -394,7 +441,8 @@ def verify_deed(text: str | bytes, trusted: Sequence[bytes], start: Quorum | Non
         }
         findings.append({"empowered": describe(empowered), "cluster_says": [mark for mark in says if says[mark]]})
     reaches = empowered.owners == current.owners != Quorum() and (anchored or not start)
-    return {"title": verify_receipt.name_text(title), "steps": findings, "reaches_owners": reaches}
+    verdicts = {"reaches_owners": reaches, "post_quantum": reaches and post_quantum}
+    return {"title": verify_receipt.name_text(title), "steps": findings, **verdicts}
 
 
 def key_text(key: bytes) -> str:

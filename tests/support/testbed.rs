@@ -196,8 +196,13 @@ impl Testbed {
 
     /// A new key in `NAME.key`; what it prints as public key.
     pub fn key(&self, name: &str) -> String {
+        self.generate_key(name, "")
+    }
+
+    /// The same, with options for `key generate`.
+    pub fn generate_key(&self, name: &str, options: &str) -> String {
         let file = self.file(&format!("{name}.key"));
-        Run::of(torrens().args(["key", "generate", "--out", &file])).ok();
+        Run::of(torrens().args(["key", "generate", "--out", &file]).args(options.split_whitespace())).ok();
         let public = Run::of(torrens().args(["key", "show", &file])).ok().trim().to_string();
         assert!(public.starts_with("ed25519:"), "{public}");
         public

@@ -1,5 +1,6 @@
 //! Publishing, looking up and withdrawing keys.
 
+mod broken_curves;
 mod claims;
 mod collusion;
 mod endings;

@@ -13,6 +13,7 @@ pub mod keys;
 mod notarised;
 mod nsupdate;
 mod passkeys;
+mod post_quantum;
 pub mod prefixes;
 mod protection;
 mod public_keys;

@@ -212,7 +212,7 @@ impl TestbedArgs {
         }
         let file = shell_word(&self.dir.join("cluster.toml").to_string_lossy());
         text + &format!(
-            "manage names: torrens key generate --out alice.key; torrens ui --key alice.key --cluster {file}\n"
+            "manage names: torrens key generate --post-quantum --out alice.key; torrens ui --key alice.key --cluster {file}\n"
         )
     }
 

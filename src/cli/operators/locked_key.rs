@@ -41,7 +41,7 @@ pub fn is_locked(path: &Path) -> bool {
 /// Opens a private key, locked or not, and derives its public key.
 pub fn prove(path: &Path, passphrase: &Passphrase) -> anyhow::Result<PublicKey> {
     if !is_locked(path) {
-        return Ok(keyfile::load(path)?.public());
+        return Ok(keyfile::load_any(path)?.public());
     }
     let der = LABELS.read(path, &file::read(path)?, passphrase)?;
     Ok(keyfile::decode(&der).map_err(anyhow::Error::msg)?.public())

@@ -70,14 +70,13 @@ impl Command {
 impl Invite {
     fn run(self) -> Result<Report, Failure> {
         let Self { zone, key, count, valid, after_recovery, cluster } = self;
-        let (registry, client) = (keyfile::load(&key)?, cluster.client()?);
+        let (registry, client) = (keyfile::load_any(&key)?, cluster.client()?);
         // Only a cluster at protocol version 15 has a provable configuration.
         let (network, is_version_15) = (client.cluster().network, after_recovery || client.configuration().is_some());
-        let make = if is_version_15 { InvitationCode::since_version_15 } else { InvitationCode::new };
         let until = Timestamp(local_time().0 + 1000 * u64::from(valid));
         let code = |_| {
-            let code = make(&network, &zone, until, &registry, SecretKey::generate(&mut OsRng));
-            code.to_text().to_string()
+            let key = SecretKey::generate(&mut OsRng);
+            InvitationCode::by_any_key(&network, &zone, until, &registry, key, is_version_15).to_text().to_string()
         };
         let codes: Vec<String> = (0..count).map(code).collect();
         let text = codes.iter().map(|code| format!("{code}\n")).collect::<String>();

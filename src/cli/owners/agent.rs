@@ -13,7 +13,8 @@ use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::signals::stop;
 use torrens_agent::{Agent, acme, serve, tools};
 use torrens_client::{keyfile, seen};
-use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::internal::OwnerKey;
 use torrens_zone::name::Name;
 
 /// Run a local RFC 2136 and ACME server for standard DNS tools and certificate clients
@@ -140,8 +141,8 @@ impl Args {
         let tsig_key = self.tsig_key.as_deref();
         let secrets =
             tools::prepare_with_key(&folder, address, tsig_key).map_err(|error| Failure::Usage(error.to_string()))?;
-        let signers = keys.iter().map(SecretKey::public).collect();
-        let agent = Arc::new(Agent::new(client, keys, self.names, secrets).registering_hosts(self.register));
+        let signers = keys.iter().map(OwnerKey::public).collect();
+        let agent = Arc::new(Agent::with_any_keys(client, keys, self.names, secrets).registering_hosts(self.register));
         let acme = self.acme.start(&agent, signers, &folder).await?;
         let text = tools::introduction(address, others, &folder, tsig_key)
             + acme.as_ref().map_or("", acme::Server::introduction);
@@ -156,11 +157,11 @@ impl Args {
     }
 }
 
-fn keys(paths: &[PathBuf]) -> Result<Vec<SecretKey>, Failure> {
+fn keys(paths: &[PathBuf]) -> Result<Vec<OwnerKey>, Failure> {
     let mut keys = Vec::new();
     for path in paths {
         if !path.is_dir() {
-            keys.push(keyfile::load(path)?);
+            keys.push(keyfile::load_any(path)?);
             continue;
         }
         let unreadable = |error| Failure::Usage(format!("cannot read {}: {error}", path.display()));
@@ -172,7 +173,7 @@ fn keys(paths: &[PathBuf]) -> Result<Vec<SecretKey>, Failure> {
         }
         files.sort();
         for file in files {
-            keys.push(keyfile::load(&file)?);
+            keys.push(keyfile::load_any(&file)?);
         }
     }
     Ok(keys)
@@ -183,6 +184,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+    use torrens_core::crypto::ed25519::SecretKey;
 
     #[derive(Parser)]
     struct Command {
@@ -228,7 +230,7 @@ mod tests {
             keyfile::create(&path(name), &SecretKey::from_seed(&[seed; 32])).unwrap();
         }
         let found = keys(&[folder.path().into(), path("notes")]).unwrap();
-        let seeds: Vec<u8> = found.iter().map(|key| key.seed()[0]).collect();
-        assert_eq!(seeds, [1, 2, 3]);
+        let expected = [1, 2, 3].map(|seed| SecretKey::from_seed(&[seed; 32]).public());
+        assert_eq!(Vec::from_iter(found.iter().map(OwnerKey::public)), expected);
     }
 }

@@ -3,6 +3,7 @@
 mod passkey;
 pub(crate) mod published;
 
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -13,16 +14,25 @@ use torrens_client::internal::public_key::{self, checksummed};
 use torrens_client::keyfile::{self, bind};
 use torrens_client::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::internal::OwnerKey;
 use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Generate an Ed25519 owner key
-    #[command(after_help = "Example:\n  torrens key generate --out alice.key")]
+    /// Generate an owner key
+    #[command(after_help = "\
+Prefer --post-quantum: such a key signs with both Ed25519 and ML-DSA-65, so it stays secure if elliptic
+curves are broken. It needs protocol version 20. Use a plain Ed25519 key for SIG(0) with `nsupdate -k`.
+
+Example:
+  torrens key generate --post-quantum --out alice.key")]
     Generate {
-        /// Output file (PKCS#8 PEM, mode 0600); must not exist
+        /// Output file (PEM, mode 0600); must not exist
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
+        /// Generate a post-quantum key instead of an Ed25519 key
+        #[arg(long)]
+        post_quantum: bool,
     },
     /// Create a WebAuthn passkey to use as an owner key
     Passkey(passkey::Args),
@@ -63,8 +73,13 @@ impl Command {
     pub async fn run(self) -> Result<Report, Failure> {
         match self {
             Self::Published(command) => command.run().await,
-            Self::Generate { out } => {
-                let key = Signer::create(&out)?;
+            Self::Generate { out, post_quantum } => {
+                let key = if post_quantum { Signer::create_post_quantum(&out) } else { Signer::create(&out) }?;
+                if !post_quantum && std::io::stderr().is_terminal() {
+                    eprintln!(
+                        "This is an Ed25519 key. To own names, prefer one from `torrens key generate --post-quantum`."
+                    );
+                }
                 let advice = "Anyone who has it controls its names, so keep it secret and back it up.";
                 Ok(created(key.public(), &out, &format!("Wrote the private key to {}. {advice}", out.display())))
             }
@@ -73,10 +88,18 @@ impl Command {
                 let key = public_key::load(&file)?;
                 let (public, checksummed) = (key.to_string(), checksummed(&key));
                 let text = format!("{}\n", if checksum { &checksummed } else { &public });
-                Ok(Report::accepted(text, json!({ "public": public, "checksummed": checksummed })))
+                let json =
+                    json!({ "public": public, "checksummed": checksummed, "post_quantum": key.is_post_quantum() });
+                Ok(Report::accepted(text, json))
             }
             Self::Export { file, name, dir } => {
-                let path = bind::export(&dir, &name, &keyfile::load(&file)?)?.display().to_string();
+                let OwnerKey::Ed25519(key) = keyfile::load_any(&file)? else {
+                    return Err(Failure::Usage(
+                        "a post-quantum key cannot sign with SIG(0): run `torrens agent` with it, and send it updates with TSIG"
+                            .into(),
+                    ));
+                };
+                let path = bind::export(&dir, &name, &key)?.display().to_string();
                 Ok(Report::accepted(format!("{path}\n"), json!({ "file": path })))
             }
         }

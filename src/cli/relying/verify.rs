@@ -14,7 +14,7 @@ use crate::cli::support::deeds::{self, Verdict};
 use crate::cli::support::denial::Denial;
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::receipt::{KeyAge, offline_client, report_with_records, warn_of_replacement};
-use crate::limits::MAX_RECEIPT;
+use crate::limits::MAX_PROOF_FILE;
 use torrens_client::receipt::NotShown;
 use torrens_client::receipt::records::verify_any;
 use torrens_client::{Cluster, Deed, DeedError, PublicKey, input};
@@ -132,7 +132,7 @@ impl Args {
         if !has_claim && self.from.is_empty() && evidence::is_evidence(&self.file) {
             return evidence::verify(&self.file, &client);
         }
-        let bytes = input::read_up_to(&self.file, MAX_RECEIPT as u64)?;
+        let bytes = input::read_up_to(&self.file, MAX_PROOF_FILE)?;
         // A receipt is text. A timestamp is a DER sequence whose length field is not valid UTF-8.
         if let Some(data) = self.data.as_ref().filter(|_| decode(&bytes).is_err()) {
             return signed::time_stamp(&client, &self.file, &bytes, data);

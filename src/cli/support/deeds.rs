@@ -73,7 +73,12 @@ impl fmt::Display for Examination<'_> {
             }
             Verdict::Proven { from } => {
                 let others = if deed.reaches_all_keys { "" } else { " The lock and recovery keys are not proven." };
-                writeln!(f, "Verified: signatures lead from {from} to the owners {owners}.{others}")
+                writeln!(f, "Verified: signatures lead from {from} to the owners {owners}.{others}")?;
+                f.write_str(if deed.post_quantum {
+                    "The chain is post-quantum: curve keys alone could not have signed any step of it.\n"
+                } else {
+                    "The chain is not post-quantum: whoever breaks elliptic curves could have forged or can continue it.\n"
+                })
             }
             Verdict::Refused(denial) => f.write_str(&denial.text()),
         }

@@ -77,7 +77,8 @@ impl Observer for Terminal {
 
 /// Shows a person what the SSH agent is about to sign, because a security key has no display.
 pub fn show_for_agent(keys: &[&Signer], description: impl FnOnce() -> String) {
-    if keys.iter().any(|key| matches!(key, Signer::Agent(_))) && std::io::stderr().is_terminal() {
+    let is_in_agent = |key: &&Signer| matches!(key, Signer::Agent(_)) && !key.public().is_post_quantum();
+    if keys.iter().any(is_in_agent) && std::io::stderr().is_terminal() {
         eprintln!("{}Signing with the SSH agent. Touch your security key only if this is right.", description());
     }
 }

@@ -104,13 +104,17 @@ pub mod bytes {
     impl<'de> Deserialize<'de> for Owned {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             struct Visitor;
-            impl serde::de::Visitor<'_> for Visitor {
+            impl<'de> serde::de::Visitor<'de> for Visitor {
                 type Value = Owned;
                 fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                     f.write_str("bytes")
                 }
                 fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Owned, E> {
                     Ok(Owned(bytes.to_vec()))
+                }
+                // JSON has no byte strings.
+                fn visit_seq<A: serde::de::SeqAccess<'de>>(self, bytes: A) -> Result<Owned, A::Error> {
+                    Vec::deserialize(serde::de::value::SeqAccessDeserializer::new(bytes)).map(Owned)
                 }
             }
             deserializer.deserialize_bytes(Visitor)

@@ -3,6 +3,7 @@
 use crate::host::{LabelOf, PayloadOf};
 use crate::limits::{COST_OF_VAIN_ENVELOPE, MAX_UNUSED_NONCES, PROPOSER_ABSENT_ROUNDS, REPROPOSE_ROUNDS};
 use crate::pacing::Urgency;
+use crate::pool::Placement;
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -78,7 +79,7 @@ impl<H: Host> Replica<H> {
         if Some(author) == self.seat || !H::is_deferring(&self.machine, author) {
             for operation in &payload.operations {
                 self.pool.seen(H::digest(operation), block.round());
-                self.pool.note_size(operation.len());
+                self.pool.note_size(H::Place::size_for_pacing(operation));
             }
             for envelope in &payload.sealed {
                 self.pool.seen(envelope::digest_of_bytes(envelope), block.round());

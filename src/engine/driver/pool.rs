@@ -125,6 +125,7 @@ struct Waiting<P> {
     was_deferred: bool,
     /// The tick until which it waits for a missing predecessor.
     held_until: u64,
+    is_large: bool,
     /// The credit for large requests that its proposal used.
     spent: usize,
     /// Estimated cost of executing it.

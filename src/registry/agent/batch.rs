@@ -26,6 +26,7 @@ use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::{Records, apply, check, names};
+use torrens_registry::internal::post_quantum::signature_overhead;
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 use torrens_zone::case::Case;
 use torrens_zone::name::Name;
@@ -218,7 +219,8 @@ impl Batch {
         let has_dname = self.changes.values().chain(&step.changes).any(|change| change.place().1 == Rtype::DNAME);
         // An operation carries whole RRsets, so it is cheaper to extend a large one than to send it twice.
         let same_rrsets = step.changes.iter().all(|change| earlier(change).is_some());
-        let max_bytes = if same_rrsets { MAX_OPERATION / 2 } else { MAX_MERGED_BYTES };
+        let overhead = || signature_overhead(&Vec::from_iter(&self.signers | &step.signers));
+        let max_bytes = if same_rrsets { MAX_OPERATION.saturating_sub(overhead()) / 2 } else { MAX_MERGED_BYTES };
         !has_dname
             && !step.changes.iter().any(undoes)
             && self.bytes_with(step) <= max_bytes

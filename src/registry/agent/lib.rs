@@ -74,6 +74,7 @@ use crate::view::ReadPermits;
 use crate::writer::Writer;
 use torrens_client::Client;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::OwnerKey;
 use torrens_dns::query::{self, Query};
 use torrens_dns::response::{refuse, room};
 use torrens_dns::transfer::Transfer;
@@ -105,6 +106,12 @@ pub struct Agent {
 
 impl Agent {
     pub fn new(client: Client, keys: Vec<SecretKey>, names: Vec<Name>, secrets: Vec<Arc<TsigKey>>) -> Self {
+        Self::with_any_keys(client, keys.into_iter().map(OwnerKey::Ed25519).collect(), names, secrets)
+    }
+
+    /// Unstable: like [`Self::new`], also with post-quantum keys.
+    #[doc(hidden)]
+    pub fn with_any_keys(client: Client, keys: Vec<OwnerKey>, names: Vec<Name>, secrets: Vec<Arc<TsigKey>>) -> Self {
         // The cookie secret protects nothing here: access does not depend on the client's address.
         let mut settings = Settings::new("torrens agent", [0; 16]);
         let everywhere: Subnet = "0.0.0.0/0".parse().expect("all networks");

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::limits::MAX_SIGNATURES;
 use torrens_client::report::TitleReport;
 use torrens_client::report::protection::ProtectionReport;
-use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::internal::OwnerKey;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::protection::{KeySet, Protection};
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
@@ -15,7 +16,7 @@ use torrens_zone::update::Refusal;
 use torrens_zone::wire::Rcode;
 
 /// The agent's signing keys.
-pub(crate) struct Keys(BTreeMap<PublicKey, SecretKey>);
+pub(crate) struct Keys(BTreeMap<PublicKey, OwnerKey>);
 
 /// What the agent may change in one title.
 #[derive(Clone)]
@@ -27,7 +28,7 @@ pub(crate) enum Authority {
 }
 
 impl Keys {
-    pub fn new(keys: Vec<SecretKey>) -> Self {
+    pub fn new(keys: Vec<OwnerKey>) -> Self {
         Self(keys.into_iter().map(|key| (key.public(), key)).collect())
     }
 
@@ -69,9 +70,7 @@ impl Keys {
 
     /// `None` if `signers` is empty or has a key that the agent lacks.
     pub fn sign(&self, operation: Operation, signers: &[PublicKey]) -> Option<SignedOperation> {
-        let digest = operation.digest_to_sign(signers);
-        let signatures = signers.iter().map(|signer| Some((*signer, self.0.get(signer)?.sign(&digest.0))));
-        operation.signed_by(signatures.collect::<Option<_>>()?)
+        operation.sign_with(signers, |signer, digest| Some(self.0.get(signer)?.sign(digest)))
     }
 }
 
@@ -115,6 +114,7 @@ pub(crate) fn protection_of(title: &TitleReport) -> Protection {
 mod tests {
     use super::*;
     use torrens_core::crypto::digest::Digest;
+    use torrens_core::crypto::ed25519::SecretKey;
     use torrens_core::time::Timestamp;
     use torrens_registry::directory::operation::Action;
     use torrens_registry::directory::protection::Delegate;
@@ -126,7 +126,7 @@ mod tests {
     }
 
     fn keys(seeds: &[u8]) -> Keys {
-        Keys::new(seeds.iter().map(|&seed| SecretKey::from_seed(&[seed; 32])).collect())
+        Keys::new(seeds.iter().map(|&seed| OwnerKey::Ed25519(SecretKey::from_seed(&[seed; 32]))).collect())
     }
 
     /// Two of the owners 1, 2 and 3 must sign. Key 4 is the lock, 5 the recovery key, and 6 and 7 are delegated.

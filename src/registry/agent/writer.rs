@@ -31,6 +31,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
 use torrens_registry::directory::update::{Records, names};
 use torrens_registry::internal::access::RecordKind;
+use torrens_registry::internal::post_quantum::signature_overhead;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::update::{Change, Prerequisite, Refusal, Update};
@@ -252,7 +253,8 @@ impl Editor for Group<'_> {
     type Error = Stopped;
 
     fn options(&self) -> Options {
-        Options::default()
+        let signers = self.batch.as_ref().map_or_default(Batch::signers);
+        Options { signature_overhead: signature_overhead(&signers), ..Options::default() }
     }
 
     fn scope(&self) -> Option<Vec<Place>> {

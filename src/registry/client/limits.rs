@@ -265,8 +265,11 @@ pub(crate) const MAX_KEY_LIST: u64 = 16 * 1024 * 1024;
 pub(crate) const MAX_UNPORTABLE_LISTED: usize = 100;
 /// Bytes of a title's endorsements that a client reads. Keys beyond them are listed as unsigned.
 pub(crate) const MAX_EVIDENCE_BYTES: usize = 64 * 1024 * 1024;
-/// Stored bytes of a deed after which a client omits its older steps: about 10,000 ordinary ones.
-pub(crate) const MAX_DEED_BYTES: usize = 5 * 1024 * 1024;
+/// Stored bytes of a deed after which a client omits its older steps: about 3,000 with a post-quantum signer.
+pub(crate) const MAX_DEED_BYTES: usize = 16 * 1024 * 1024;
+/// Unstable: bytes of a file that `torrens verify` reads. A deed grows by a third in base64, and can end with a whole page.
+#[doc(hidden)]
+pub const MAX_PROOF_FILE: u64 = 2 * MAX_DEED_BYTES as u64;
 
 /// Names among which `torrens check` looks for those that a secondary must deny with further records.
 pub(crate) const DENIAL_CANDIDATES: usize = 50_000;

@@ -27,6 +27,7 @@ use crate::requests::admission::{self, Subject, Submission};
 use crate::requests::kind::{Extension, RequestKind, classify};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::POST_QUANTUM_BYTES;
 use torrens_core::time::Timestamp;
 use torrens_driver::Host;
 use torrens_driver::host::{Content, Local, Proposal, Source};
@@ -37,6 +38,7 @@ use torrens_registry::directory::operation::SignedOperation;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::governance::Statement;
 use torrens_registry::governance::epochs::RotationStatement;
+use torrens_registry::internal::post_quantum::size_for_pacing;
 use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_registry::signing::{Assignment, KeyId, ShareEntry, Signer};
 use torrens_zone::name::Name;
@@ -174,7 +176,8 @@ impl Host for RegistryHost {
 
     fn submitted(machine: &mut Machine, submission: &Submission) {
         if let Subject::Operation(verified) = submission.content()
-            && submission.bytes().len() < LARGE_OPERATION
+            && size_for_pacing(submission.bytes()) < LARGE_OPERATION
+            && verified.bytes().is_none_or(|kept| kept.len() < LARGE_OPERATION + POST_QUANTUM_BYTES)
         {
             machine.admitted_mut().remember(verified);
         }

@@ -44,6 +44,7 @@ use torrens_registry::governance::HISTORY_PREFIX;
 use torrens_registry::internal::SAFEGUARDS_ROWS;
 use torrens_registry::internal::access::ACCESS_ROWS;
 use torrens_registry::internal::member_names::MEMBER_HOSTS_ROW;
+use torrens_registry::internal::post_quantum::INVITATION_KEY_ROW;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_registry::protocol::progress::DamagedState;
 use torrens_registry::signing::keyring::{KeyPolicy, KeyRing, KeySet};
@@ -79,7 +80,7 @@ const META_PREFIXES: [&[u8]; 9] = [
     b"primary/policy/",
     b"set-up/",
 ];
-const META_ROWS: [&[u8]; 5] = [ZONES_ROW, MEMBER_HOSTS_ROW, TERMS_ROW, DELAYS_ROW, b"rewind"];
+const META_ROWS: [&[u8]; 6] = [ZONES_ROW, INVITATION_KEY_ROW, MEMBER_HOSTS_ROW, TERMS_ROW, DELAYS_ROW, b"rewind"];
 const KEY_RING_ROW: &[u8] = b"key-ring/";
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -42,6 +42,16 @@ pub mod access {
     pub use crate::directory::access::withdrawn::{GrantTag, Withdrawal};
 }
 
+/// Keys that sign with both Ed25519 and ML-DSA-65.
+pub mod post_quantum {
+    pub use crate::directory::claim::{claim_text, parse_claim};
+    pub use crate::directory::exported_keys::imports_post_quantum_key;
+    pub use crate::directory::invitation::INVITATION_KEY_ROW;
+    pub use crate::directory::post_quantum::{
+        is_owner_key, mentions_post_quantum_key, signature_overhead, size_for_pacing,
+    };
+}
+
 /// What signed pins and deeds verify.
 pub mod signed {
     pub use crate::directory::access::endorsements::StoredEndorsement;

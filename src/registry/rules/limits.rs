@@ -161,7 +161,8 @@ pub const MAX_RECENT_VERSIONS: usize = 8;
 /// Unstable: withdrawn grants that a title remembers.
 #[doc(hidden)]
 pub const MAX_WITHDRAWN_GRANTS: usize = 2048;
-/// Unstable: bytes of the owners' signed publications at one name. About 700 login keys that were signed one by one.
+/// Unstable: bytes of the owners' signed publications at one name. About 700 login keys that an Ed25519 key signed one by
+/// one, or 45 for a post-quantum key.
 #[doc(hidden)]
 pub const MAX_ENDORSEMENT_BYTES_PER_NAME: usize = 256 * 1024;
 /// Unstable: added grants that one history entry identifies.
@@ -431,7 +432,7 @@ pub const STEP_INTERVAL_MS: u64 = 20_000;
 /// Unstable: bytes of a deed's step that keeps no grants. It follows from the limits on names, keys, delegates and
 /// signatures, and a test checks it.
 #[doc(hidden)]
-pub const MAX_STEP_WITHOUT_GRANTS: usize = 32 * 1024;
+pub const MAX_STEP_WITHOUT_GRANTS: usize = 100 * 1024;
 
 /// Host names that the cluster reserves for members over its lifetime. They share one row.
 pub const MAX_MEMBER_HOSTS: usize = 1024;

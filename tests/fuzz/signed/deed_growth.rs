@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use torrens_core::codec;
-use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_machine::fixture::Fixture;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::operation::{Action, SignedOperation};
 use torrens_registry::directory::protection::{KeySet, Protection};
-use torrens_registry::directory::rules::WITH_BOUNDED_DEEDS;
+use torrens_registry::directory::rules::{WITH_BOUNDED_DEEDS, WITH_POST_QUANTUM_KEYS};
 use torrens_registry::governance::Change;
 use torrens_registry::internal::SafeguardsChange;
 use torrens_registry::internal::access::{AccessRequest, GrantId};
@@ -22,8 +21,8 @@ use crate::examples::{key, name};
 use crate::input::Input;
 use crate::pipeline::Pipeline;
 use crate::requests::{approved, next_operation, next_proposal};
-use crate::setup;
 use crate::signed_request::deliver;
+use crate::{post_quantum, setup};
 
 pub const FAULT: &str = "a deed outgrows its bound";
 pub const TITLE: &str = "deed";
@@ -119,12 +118,9 @@ pub fn limited(version: u16, per_day: &str) -> Pipeline {
 
 /// The next operation on [`TITLE`].
 pub fn sign(pipeline: &Pipeline, action: Action, signers: &[u8]) -> Vec<u8> {
-    let mut keys: Vec<SecretKey> = signers.iter().copied().map(key).collect();
-    keys.sort_by_key(SecretKey::public);
-    keys.dedup_by_key(|it| it.public());
     let mut operation = next_operation(&pipeline.machine, &name(TITLE), action);
     operation.valid_until = pipeline.clock.later_by(600);
-    operation.sign_by_all(&Vec::from_iter(&keys)).unwrap().to_bytes()
+    post_quantum::sign(operation, signers).to_bytes()
 }
 
 fn owned_by(owner: u8) -> Protection {
@@ -158,7 +154,11 @@ fn change_keys(input: &mut Input, pipeline: &mut Pipeline) {
         let owner = (0..RECOVERY).find(|it| title.as_ref().is_some_and(|title| title.owner == key(*it).public()));
         let fresh = (owner.unwrap_or(0) + 1 + input.below(5) as u8) % RECOVERY;
         let deciders = owner.map(|it| input.pick(&[vec![it], vec![it], vec![it, RECOVERY], vec![RECOVERY]]));
-        let signers = [deciders.as_deref().unwrap_or_default(), &[fresh]].concat();
+        let mut signers = [deciders.as_deref().unwrap_or_default(), &[fresh]].concat();
+        // Needless post-quantum co-signers make the largest steps.
+        if owner.is_some() && pipeline.machine.rules().in_force() >= WITH_POST_QUANTUM_KEYS && input.one_in(8) {
+            signers.extend(post_quantum::FIRST..post_quantum::FIRST + 5);
+        }
         let mut actions = match (title, input.below(12)) {
             (None, _) => vec![(Action::Register, signers)],
             (Some(_), 0..6) => vec![(report(fresh, input.pick(&[0, 1, MAX_KEPT_GRANTS, MAX_KEPT_GRANTS])), signers)],

@@ -15,6 +15,7 @@ pub mod full_titles;
 mod generator;
 mod input;
 mod pipeline;
+pub mod post_quantum;
 mod requests;
 mod setup;
 pub mod signed_peer_message;
@@ -22,7 +23,7 @@ pub mod signed_request;
 mod work;
 
 // For the model test in `access`.
-pub use examples::{key, zone_file};
+pub use examples::{key, name, zone_file};
 pub use pipeline::Pipeline;
 pub use requests::next_operation;
 pub use setup::at_version;

@@ -5,6 +5,8 @@
 
 #[path = "sample/deeds.rs"]
 mod deeds;
+#[path = "sample/post_quantum.rs"]
+mod post_quantum;
 
 use std::panic::catch_unwind;
 use std::{env, fs};

@@ -6,7 +6,7 @@ use torrens_machine::fixture::Fixture;
 use crate::input::Input;
 use crate::pipeline::Pipeline;
 use crate::requests::{self, KINDS, Kind, LATER_KINDS, Requests};
-use crate::{Coverage, deed_growth, setup};
+use crate::{Coverage, deed_growth, post_quantum, setup};
 
 const MAX_STEPS: usize = 48;
 const LATER_STEPS: usize = 6;
@@ -37,6 +37,9 @@ pub fn run(bytes: &[u8]) -> Coverage {
     if input.one_in(4) {
         deed_growth::flood(input, fixture, &mut pipeline);
     }
+    if input.one_in(4) {
+        post_quantum::run(input, &mut pipeline);
+    }
     pipeline.reload();
     pipeline.propose();
     pipeline.coverage
@@ -52,7 +55,13 @@ fn request(kinds: &[Kind], input: &mut Input, fixture: &Fixture, pipeline: &mut 
 
 /// What a sample of inputs must reach.
 pub fn expected() -> Coverage {
-    let others = ["selected with debt", "selected without debt", "accepted a sealed request", "metered a step"];
+    let others = [
+        "selected with debt",
+        "selected without debt",
+        "accepted a sealed request",
+        "metered a step",
+        post_quantum::ACCEPTED,
+    ];
     let others = others.map(String::from);
     KINDS.iter().chain(LATER_KINDS).map(|(kind, ..)| format!("accepted {kind}")).chain(others).collect()
 }

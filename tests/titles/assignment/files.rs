@@ -112,7 +112,8 @@ fn a_codes_file_keeps_its_layout_and_its_other_cells() {
         // An interrupted run, a withdrawn offer, and a successor.
         for (network, head, is_kept) in [(zero, zero, true), (zero, other, false), (other, zero, false)] {
             let mut codes = read();
-            let keys = [0, 1].map(|at| Some(codes.key_for_offer(&rows[at], network, head)));
+            let keys = [0, 1]
+                .map(|at| Some(codes.key_for_offer(&rows[at], &torrens_client::PublicKey([0; 32]), network, head)));
             assert_eq!(keys[0] == Some(old), is_kept);
             let saved = Codes::parse(codes.to_bytes()).unwrap();
             assert_eq!([0, 1].map(|at| saved.key_of(&rows[at].title)), keys);

@@ -27,7 +27,7 @@ use torrens_registry::internal::signed::{Endorsement, Naming, Parties, Quorum, S
 const TITLE: &str = "/v1/titles/alice.names.example.";
 const OTHER_CLUSTER: Digest = Digest([9; 32]);
 
-fn name(text: &str) -> Name {
+pub(super) fn name(text: &str) -> Name {
     Name::parse(text, Some(&Name::root())).unwrap()
 }
 
@@ -39,7 +39,7 @@ fn signer(bed: &Testbed, name: &str) -> Signer {
     Signer::load(file.as_ref()).unwrap()
 }
 
-fn network(bed: &Testbed) -> Digest {
+pub(super) fn network(bed: &Testbed) -> Digest {
     Cluster::load(&bed.path("cluster.toml")).unwrap().network
 }
 
@@ -51,7 +51,7 @@ fn sign(network: Digest, action: Action, signers: &[&Signer]) -> SignedOperation
 }
 
 /// Replaces the title's records in every reply that has them.
-fn show_records(path: &str, body: &mut Value, lines: &[String]) {
+pub(super) fn show_records(path: &str, body: &mut Value, lines: &[String]) {
     if path.starts_with(TITLE) && body["records"].is_array() {
         body["records"] = json!(lines);
     }

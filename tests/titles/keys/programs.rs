@@ -173,7 +173,8 @@ fn change_the_owner_key(bed: &Testbed, old: &str) {
         fs::write(bed.file("pinned"), recipe("SSH host keys", pins)).unwrap();
         assert_eq!(ssh(bed, "-F pinned -i desktop").ok(), "alice\n", "{pins}");
     };
-    bed.key("next");
+    assert!(steps.command("torrens key generate").ends_with("--post-quantum --out next.key"));
+    bed.generate_key("next", "--post-quantum");
     run("key publish").ok();
     let missed = as_alice(bed, "title rekey", "--new-key next.key --dry-run").err;
     let host_key = &super::fingerprint(bed.folder.path(), "host")[..15];

@@ -20,6 +20,7 @@ use torrens_client::report::{OperationResult, OutcomeReport};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::OwnerKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
 use torrens_registry::protocol::rank::{rank, turn_of};
@@ -33,13 +34,17 @@ const TTL: u32 = 300;
 /// A title, with what its owner must know to change it.
 pub struct Title {
     pub name: Name,
-    key: SecretKey,
+    key: OwnerKey,
     /// Sequence number and digest of the last operation; none before the registration.
     last: Option<(u64, Digest)>,
 }
 
 impl Title {
     pub fn new(name: Name, key: SecretKey) -> Self {
+        Self::with_any_key(name, OwnerKey::Ed25519(key))
+    }
+
+    pub(super) fn with_any_key(name: Name, key: OwnerKey) -> Self {
         Self { name, key, last: None }
     }
 }
@@ -170,7 +175,7 @@ impl Owner {
             valid_until: Timestamp(local_time().0 + limits::OPERATION_VALIDITY_MS),
             action,
         };
-        operation.sign(&title.key)
+        operation.sign_with(&[title.key.public()], |_, digest| Some(title.key.sign(digest))).expect("there is a signer")
     }
 }
 

@@ -23,7 +23,7 @@ use torrens_client::cluster::Zone;
 use torrens_client::report::{Answer, StatusReport};
 use torrens_client::seen::Seen;
 use torrens_client::{Client, Cluster};
-use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::OwnerKey;
 
 /// Measure the throughput and latency of record updates
 #[derive(Debug, clap::Args)]
@@ -54,6 +54,9 @@ pub struct Args {
     /// Number of titles to register and use
     #[arg(long, value_name = "N", default_value_t = 200)]
     names: usize,
+    /// Give the titles post-quantum keys instead of Ed25519 keys
+    #[arg(long)]
+    post_quantum: bool,
     /// Number of replicas in the temporary testbed
     #[arg(long, value_name = "N", default_value_t = 4)]
     replicas: usize,
@@ -96,7 +99,7 @@ impl Args {
         let bar = bar(self.names as u64 + runs * (self.seconds + BENCH_WARM_UP_S));
         let addresses = Arc::new(AtomicU32::new(0));
         let bench = Bench { cluster, dnskeys: client.dnskeys(&zone), zone, pids, addresses, bar, work };
-        let mut titles = bench.register(self.names).await?;
+        let mut titles = bench.register(self.names, self.post_quantum).await?;
         let mut results = Vec::new();
         for &concurrency in &self.concurrency {
             let run;
@@ -138,14 +141,14 @@ struct Run {
 type Worked = (Vec<Title>, Vec<Sample>, Vec<String>);
 
 impl Bench {
-    async fn register(&self, names: usize) -> Result<Vec<Title>, Failure> {
+    async fn register(&self, names: usize, is_post_quantum: bool) -> Result<Vec<Title>, Failure> {
         self.bar.set_message("registering titles");
         let run = OsRng.next_u32();
         let mut titles = Vec::with_capacity(names);
         for index in 0..names {
             let label = format!("bench-{run:08x}-{index}");
             let name = self.zone.name.child(label.as_bytes()).map_err(broken)?;
-            titles.push(Title::new(name, SecretKey::generate(&mut OsRng)));
+            titles.push(Title::with_any_key(name, OwnerKey::generate(is_post_quantum, &mut OsRng)));
         }
         let mut tasks = JoinSet::new();
         for mut share in deal(titles, BENCH_REGISTER_WORKERS) {

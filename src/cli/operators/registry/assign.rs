@@ -185,7 +185,9 @@ impl Args {
         drop(results);
 
         offers.sort_by_key(|offer| offer.row.line);
-        let key_for = |it: &Offer<'_>| it.row.owner.unwrap_or_else(|| codes.key_for_offer(it.row, network, it.head));
+        let key_for = |it: &Offer<'_>| {
+            it.row.owner.unwrap_or_else(|| codes.key_for_offer(it.row, &registry.public(), network, it.head))
+        };
         let keys: Vec<_> = offers.iter().map(key_for).collect();
         // An offer whose code was lost would be useless.
         self.codes.iter().try_for_each(|path| codes.save(path))?;

@@ -67,11 +67,12 @@ impl Args {
         let before = granted.unwrap_or(Quota::MINIMUM);
         let quota = Quota::new(self.rrsets.unwrap_or(before.rrsets), self.certificates.unwrap_or(before.certificates))
             .map_err(|error| Failure::Usage(error.to_string()))?;
-        let key = keyfile::load(key)?;
+        let key = keyfile::load_any(key)?;
         require_quotas(client).await?;
         let valid_until = Timestamp(current.agreed_time.max(local_time()).0.saturating_add(OPERATION_VALIDITY_MS));
         let change = TitleChange { title: self.title.clone(), since, number: changes, valid_until, quota };
-        let submission = client.change_quota(&change.sign(&client.cluster().network, &key)).await?;
+        let submission =
+            client.submit_setting(change.to_request(&client.cluster().network, |digest| key.sign(digest))).await?;
         let position = match position_if_accepted(submission) {
             Ok(position) => position,
             Err(mut refusal) => {

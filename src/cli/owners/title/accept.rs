@@ -11,7 +11,7 @@ use torrens_client::internal::deeds::{Caveat, Chain, StepKind};
 use torrens_client::owner::Change;
 use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
-use torrens_registry::directory::claim::ClaimCode;
+use torrens_registry::internal::post_quantum::{claim_text, parse_claim};
 
 const UNSIGNED: &str =
     "Your signed pin admits one only if you sign it with `torrens key publish`, from its holder's file.\n";
@@ -67,12 +67,16 @@ impl Args {
         // The identifier of a P-256 key also starts with `ed25519:`.
         let new_owner = match &owner.key {
             Signer::File(key) => key.public().to_string(),
+            key if key.public().is_post_quantum() => key.public().to_string(),
             Signer::Agent(key) => format!("{} (the identifier of your SSH key)", key.public()),
             Signer::Passkey(key) => format!("{} (the identifier of your passkey)", key.public()),
         };
-        let claim = self.code.as_ref().map(|code| find(code, "claim code", ClaimCode::parse)).transpose()?;
+        let claim = self.code.as_ref().map(|code| find(code, "claim code", parse_claim)).transpose()?;
         let api = owner.api();
-        let request = api.accept(claim, self.keep_certificates).await;
+        let request = match claim {
+            Some(claim) => api.accept_code(&claim_text(&claim), self.keep_certificates).await,
+            None => api.accept(None, self.keep_certificates).await,
+        };
         let mut report = self.preview.submit(&owner, request).await?;
         let mut details = Acceptance::default();
         let mut exit = None;

@@ -48,6 +48,10 @@ impl ChangeReport for Change {
             };
             text = format!("{heading}:\n{text}");
         }
+        if self.notes.needs_upgrade {
+            text += "With a post-quantum key, the name needs protocol version 20. Everyone who signs for it, watches it, or \
+                     checks its signed pins or its deed must first upgrade torrens to a release after 0.1.2.\n";
+        }
         for party in &self.notes.missing_parties {
             text += &format!(
                 "The name now has no {party} key, because another request removed the one that this request names. Set \

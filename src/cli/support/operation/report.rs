@@ -9,9 +9,11 @@ use crate::cli::support::access::ChangeReport;
 use crate::cli::support::denial::Denial;
 use crate::cli::support::output::{Exit, Report};
 use torrens_client::Confirmed;
+use torrens_client::PublicKey;
 use torrens_client::owner::{Change, Draft, Timing};
 use torrens_client::report::OutcomeReport;
 use torrens_client::report::protection::WaitingReport;
+use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_OWNER_SIGNATURES, WITH_POST_QUANTUM_KEYS};
 use torrens_registry::internal::access::AccessRequest;
 use torrens_registry::internal::signed::{Endorsement, Naming};
 use torrens_zone::name::Name;
@@ -69,6 +71,9 @@ pub struct Accepted {
     pub(super) receipt: Option<PathBuf>,
 }
 
+/// Terminals cut a pasted line at 4,095 characters while a program is reading it, and chat programs at about as many.
+const MAX_PASTED_DRAFT: usize = 4000;
+
 #[derive(Clone, Serialize)]
 pub struct DraftReport {
     operation: String,
@@ -91,7 +96,11 @@ impl DraftReport {
             operation: draft.to_string(),
             missing: draft.missing().iter().map(ToString::to_string).collect(),
             description: draft.describe(),
-            needs: vouches.then_some(19).or(AccessRequest::from_action(action).map(|_| 18)),
+            needs: match () {
+                () if draft.signers().iter().any(PublicKey::is_post_quantum) => Some(WITH_POST_QUANTUM_KEYS),
+                () if vouches => Some(WITH_OWNER_SIGNATURES),
+                () => AccessRequest::from_action(action).map(|_| WITH_ACCESS_CONTROL),
+            },
             is_sealed,
         }
     }
@@ -190,6 +199,14 @@ impl fmt::Display for DraftReport {
         }
         writeln!(f, "Not submitted yet. Missing signatures: {}", self.missing.join(", "))?;
         let sealed = if self.is_sealed { " --sealed" } else { "" };
+        if self.operation.len() > MAX_PASTED_DRAFT {
+            return writeln!(
+                f,
+                "{}\nThis draft is too long to paste. Save this output to a file, for example with `> FILE`, and send that to \
+                 the next signer, who runs:\n  torrens title sign FILE --key KEY{sealed}",
+                self.operation
+            );
+        }
         writeln!(f, "Send this command to the next signer:\n  torrens title sign {} --key KEY{sealed}", self.operation)
     }
 }

@@ -22,7 +22,8 @@ use self::multiples::Multiples;
 use super::digest;
 use super::memory::Memory;
 
-/// An Ed25519 public key: 32 bytes, checked only when something is verified under it.
+/// An Ed25519 public key: 32 bytes, checked only when something is verified under it. For an owner, it can also be the
+/// identity of a hardware key or a [post-quantum](Self::is_post_quantum) key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PublicKey(pub [u8; 32]);
 
@@ -31,7 +32,7 @@ impl PublicKey {
     pub fn parse(text: &str) -> Option<Self> {
         let base64 = text.strip_prefix("ed25519:")?;
         let key = Self(data_encoding::BASE64.decode(base64.as_bytes()).ok()?.try_into().ok()?);
-        key.is_usable().then_some(key)
+        (key.is_usable() || key.is_post_quantum()).then_some(key)
     }
 
     /// Whether any signature can verify under this key: a point that is not of small order. Its y may be unreduced.

@@ -16,6 +16,7 @@ pub mod lsss;
 mod memory;
 pub mod merkle;
 pub mod p256;
+pub(crate) mod post_quantum;
 #[doc(hidden)]
 pub mod seeded;
 pub mod shoup;

@@ -15,13 +15,16 @@ use sha2::{Digest as _, Sha256};
 
 use super::digest::hash;
 use super::ed25519::{PublicKey, Signature};
+use super::post_quantum::PostQuantumHalf;
+use crate::codec;
 use crate::limits::{MAX_AUTHENTICATOR_DATA, MAX_CLIENT_DATA};
 
 /// A public key: x and y, 32 bytes each, big-endian. Checked only when something is verified under it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Point(pub [u8; 64]);
 
-/// A hardware key, with the assertion that it signed if it did not sign the message directly.
+/// A hardware key, with the assertion that it signed if it did not sign the message directly. It also carries the public
+/// keys and the second signature of a [post-quantum](PublicKey::is_post_quantum) signer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HardwareKey {
     pub key: Point,
@@ -32,8 +35,10 @@ pub struct HardwareKey {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Assertion {
     /// The authenticator data: the hash of the relying party id, the flags, the counter and any extensions.
+    #[serde(with = "codec::bytes")]
     pub authenticator: Vec<u8>,
     /// A browser's `clientDataJSON`, or the message.
+    #[serde(with = "codec::bytes")]
     pub client: Vec<u8>,
 }
 
@@ -73,9 +78,17 @@ impl Point {
 }
 
 impl HardwareKey {
+    /// The signer to which it belongs.
+    pub fn identity(&self) -> PublicKey {
+        PostQuantumHalf::of(self).map_or_else(|| self.key.identity(), PostQuantumHalf::identity)
+    }
+
     /// Whether `signature` is this key's signature on `message`, directly or through the assertion.
     #[must_use]
     pub fn verify(&self, message: &[u8; 32], signature: &Signature) -> bool {
+        if let Some(half) = PostQuantumHalf::of(self) {
+            return half.verify(message, signature);
+        }
         let Some(Assertion { authenticator, client }) = &self.assertion else {
             return self.key.verify(message, signature);
         };

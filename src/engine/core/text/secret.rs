@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-/// Strings that occur in PEM files, BIND private keys, TSIG keys and invitations.
-const MARKERS: [&str; 11] = [
+/// Strings that occur in PEM files, BIND private keys, TSIG keys, invitations and claim codes.
+const MARKERS: [&str; 13] = [
     "-----BEGIN ",
     "PrivateKey:",
     "Private-key-format:",
@@ -16,6 +16,8 @@ const MARKERS: [&str; 11] = [
     "rfc2136_secret",
     "TSIG_SECRET",
     "torrens-invitation:",
+    "torrens-claim:",
+    "torrens-pq-claim:",
 ];
 
 /// Whether `text` contains a known secret format. A passphrase has no format, so `false` does not prove it harmless.

@@ -14,6 +14,7 @@ use crate::limits::{
 };
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::POST_QUANTUM_BYTES;
 use torrens_core::time::Timestamp;
 use torrens_state::window::{is_too_early, last_time};
 
@@ -47,7 +48,7 @@ impl<P: Placement> Pool<P> {
         if self.contains(&digest) {
             return Ok(());
         }
-        let slot = match self.room_for(&kind, bytes.len(), forwarder)? {
+        let slot = match self.room_for(&kind, &bytes, forwarder)? {
             Room::Shared => None,
             Room::Reserve => Some(slot(self).ok_or(PoolFull)?),
         };
@@ -75,14 +76,24 @@ impl<P: Placement> Pool<P> {
         }
     }
 
-    fn room_for(&self, kind: &Kind<P>, size: usize, forwarder: Option<ReplicaId>) -> Result<Room, PoolFull> {
+    fn is_large(kind: &Kind<P>, bytes: &[u8]) -> bool {
+        match kind {
+            Kind::Operation { .. } => P::size_for_pacing(bytes) >= LARGE_OPERATION,
+            // Its signers are hidden, and may include a post-quantum one.
+            Kind::Envelope { .. } => bytes.len() >= LARGE_OPERATION + POST_QUANTUM_BYTES,
+        }
+    }
+
+    fn room_for(&self, kind: &Kind<P>, bytes: &[u8], forwarder: Option<ReplicaId>) -> Result<Room, PoolFull> {
+        let size = bytes.len();
         let turn = kind.place().and_then(P::link).map(|link| (link.lane(&self.salt), link.sequence));
         let in_lane = turn.and_then(|(lane, _)| self.bytes_by_lane.get(&lane)).copied().unwrap_or_default();
         let has_rivals = turn.is_some_and(|turn| self.rivals.get(&turn) >= Some(&MAX_RIVALS));
         if self.bytes + size > MAX_POOL_BYTES || in_lane + size > MAX_TITLE_POOL_BYTES || has_rivals {
             return Err(PoolFull);
         }
-        let shared = if size < LARGE_OPERATION { MAX_POOL_BYTES - POOL_RESERVE_BYTES } else { MAX_POOL_BYTES / 4 * 3 };
+        let shared =
+            if Self::is_large(kind, bytes) { MAX_POOL_BYTES / 4 * 3 } else { MAX_POOL_BYTES - POOL_RESERVE_BYTES };
         // Once the pool is crowded, only short lanes may grow. Filling it then takes about a hundred lanes.
         let exceeds_share = in_lane >= SHORT_LANE_BYTES && self.bytes > MAX_HOLDING_BYTES
             || forwarder.is_some_and(|peer| self.bytes_by_peer[peer.index()] + size > MAX_FORWARDED_BYTES);
@@ -117,6 +128,7 @@ impl<P: Placement> Pool<P> {
         let rank = if is_only_here { 0 } else { self.replicas_ahead(&chained.map_or(digest, |link| link.chain)) };
         let waiting = Waiting {
             cost: kind.estimate(&bytes),
+            is_large: Self::is_large(&kind, &bytes),
             bytes,
             kind,
             link,

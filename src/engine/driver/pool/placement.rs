@@ -30,6 +30,12 @@ pub trait Placement: Clone + Send + 'static {
 
     /// The estimated cost of decrypting and executing a sealed request, in microseconds.
     fn sealed_cost(envelope: &[u8]) -> u64;
+
+    /// Unstable: the size that decides whether a request counts as large.
+    #[doc(hidden)]
+    fn size_for_pacing(request: &[u8]) -> usize {
+        request.len()
+    }
 }
 
 /// A position in a chain of requests, each of which is valid only after its predecessor.

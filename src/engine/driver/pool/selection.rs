@@ -151,7 +151,9 @@ impl<P: Placement> Pool<P> {
             }
             // A waiting large request holds back its successors. It also holds back all other large requests, or the largest
             // would starve.
-            let is_large = P::PACES_LARGE_REQUESTS && place.is_some() && waiting.bytes.len() >= LARGE_OPERATION;
+            // On the link of an awaited peer, signatures take as long as other bytes.
+            let is_large = waiting.is_large || self.is_throttled && waiting.bytes.len() >= LARGE_OPERATION;
+            let is_large = is_large && P::PACES_LARGE_REQUESTS && place.is_some();
             let waits = is_large && (self.large_due.is_some() || waiting.bytes.len() > self.large_credit);
             if waits || last_left == Some(*turn) {
                 self.is_held = true;

@@ -79,7 +79,8 @@ impl Cluster {
 
     /// `interfere` runs between each read and its operation, and returns whether it changed the title.
     fn run_merged(&mut self, updates: &[Update], mut interfere: impl FnMut(&mut Records) -> bool) -> Vec<Rcode> {
-        let keys = Keys::new(self.held.iter().copied().map(secret).collect());
+        let keys =
+            Keys::new(self.held.iter().copied().map(secret).map(torrens_core::internal::OwnerKey::Ed25519).collect());
         let (mut merger, mut waiting, mut rcodes) = (Merger::default(), VecDeque::from_iter(updates), Vec::new());
         while !waiting.is_empty() {
             let snapshot = Snapshot {

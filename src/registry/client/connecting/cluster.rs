@@ -364,12 +364,13 @@ impl ReplicaTable {
             let authority: axum::http::uri::Authority = text.parse().ok()?;
             (authority.port_u16().is_some() && !text.contains('@')).then(|| text.to_owned())
         };
+        let ed25519 = |text: &str| PublicKey::parse(text).filter(PublicKey::is_usable);
         Ok(Replica {
             id: ReplicaId(u8::try_from(at).expect("a committee has at most 64 members")),
             api: value(&self.api, "host:port", host_and_port)?,
             dns: value(&self.dns, "address:port", |text| text.parse().ok())?,
-            identity: value(&self.identity, "a public key (ed25519:BASE64)", PublicKey::parse)?,
-            link: value(&self.link, "a public key (ed25519:BASE64)", PublicKey::parse)?,
+            identity: value(&self.identity, "a public key (ed25519:BASE64)", ed25519)?,
+            link: value(&self.link, "a public key (ed25519:BASE64)", ed25519)?,
         })
     }
 }

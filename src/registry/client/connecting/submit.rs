@@ -210,8 +210,9 @@ impl Client {
         self.submit_setting(change.to_bytes()).await
     }
 
-    /// Submits an operator's request. It may change the configuration, so this also waits for a signed state root.
-    pub(crate) async fn submit_setting(&self, bytes: Vec<u8>) -> Result<Submission, NotConfirmed> {
+    /// Unstable: submits an operator's request. It may change the configuration, so this also waits for a signed state root.
+    #[doc(hidden)]
+    pub async fn submit_setting(&self, bytes: Vec<u8>) -> Result<Submission, NotConfirmed> {
         let digest = SignedOperation::digest_of_bytes(&bytes);
         let done = self.carry_until(true, Confirmation::Kernel, bytes.into(), digest, None, "/v1/operations").await?;
         if let Submission::Confirmed(confirmed) = &done {

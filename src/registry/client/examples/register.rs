@@ -26,7 +26,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Returns the addresses that the cluster serves afterwards.
 pub async fn enrol(client: &Client, file: &Path, name: &Name, address: &str) -> Result<Vec<String>, owner::Error> {
-    let key = if file.exists() { Signer::load(file)? } else { Signer::create(file)? };
+    let key = if file.exists() { Signer::load(file)? } else { Signer::create_post_quantum(file)? };
     let owner = client.owner(name, &[&key]);
     if client.title(name).await?.body.is_none() {
         owner.register(None)?.submit().await?;

@@ -15,6 +15,8 @@ use crate::signing::ssh_agent::AgentKey;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::text::{layout, normalize, pem, secret, token};
 use torrens_registry::ca::public_key::ED25519;
+use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::internal::post_quantum::is_owner_key;
 
 pub(crate) const PREFIX: &str = "torrens-key:";
 const PLAIN_PREFIX: &str = "ed25519:";
@@ -99,7 +101,10 @@ fn from_token(token: &str) -> Option<PublicKey> {
     if token.len() > MAX_TOKEN {
         return None;
     }
-    let Some(encoded) = token.strip_prefix(PREFIX) else { return PublicKey::parse(token) };
+    let Some(encoded) = token.strip_prefix(PREFIX) else {
+        // Half of all typing errors turn a post-quantum key into a curve key.
+        return PublicKey::parse(token).filter(|key| key.is_post_quantum() || !token.starts_with("ed25519:PQv1"));
+    };
     let bytes = BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?;
     bytes.first_chunk().copied().map(PublicKey).filter(|key| checksummed(key) == token)
 }
@@ -112,5 +117,9 @@ fn from_pem(text: &str) -> Result<PublicKey, String> {
 }
 
 fn usable(key: PublicKey) -> Result<PublicKey, String> {
-    if key.is_usable() { Ok(key) } else { Err("nobody can sign with this key: it is mistyped or corrupt".into()) }
+    if is_owner_key(&key, NEWEST) {
+        Ok(key)
+    } else {
+        Err("nobody can sign with this key: it is mistyped or corrupt".into())
+    }
 }

@@ -46,6 +46,7 @@ use crate::relying::keys::record::Slot;
 use crate::signer::Signer;
 use crate::{Client, Purpose};
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::internal::OwnerKey;
 pub use torrens_registry::ca::crl::Reason;
 pub use torrens_registry::directory::claim::ClaimCode;
 pub use torrens_registry::directory::invitation::InvitationCode;
@@ -53,6 +54,7 @@ use torrens_registry::directory::operation::Action;
 pub use torrens_registry::directory::operation::{Operation, Side, SignedOperation};
 pub use torrens_registry::directory::protection::Party;
 use torrens_registry::directory::protection::Protection;
+use torrens_registry::internal::post_quantum::parse_claim;
 use torrens_registry::internal::signed::{Parties, Quorum};
 use torrens_zone::name::Name;
 
@@ -120,13 +122,24 @@ impl<'a> Owner<'a> {
     /// Accepts a title that is offered to the only key, or to a registry's claim code. The previous owner's published keys
     /// stay, and the preview lists them as surviving.
     pub async fn accept(&self, claim: Option<ClaimCode>, keep_certificates: bool) -> Result<Request<'a>, Error> {
+        self.accept_as(claim.map(|code| OwnerKey::Ed25519(code.into_key())), keep_certificates).await
+    }
+
+    /// Like [`Self::accept`], with the text of a claim code, which may be post-quantum.
+    pub async fn accept_code(&self, code: &str, keep_certificates: bool) -> Result<Request<'a>, Error> {
+        let claim =
+            parse_claim(code).ok_or_else(|| Error::Invalid("the claim code is incomplete or changed".into()))?;
+        self.accept_as(Some(claim), keep_certificates).await
+    }
+
+    async fn accept_as(&self, claim: Option<OwnerKey>, keep_certificates: bool) -> Result<Request<'a>, Error> {
         if self.signers().len() > 1 {
             return Err(Error::Invalid(
                 "one key accepts a title: add others afterwards with `torrens title protect`".into(),
             ));
         }
         self.first_key()?;
-        let owner = Self { claim: claim.map(|code| Arc::new(Signer::File(code.into_key()))), ..self.clone() };
+        let owner = Self { claim: claim.map(|key| Arc::new(Signer::of(key))), ..self.clone() };
         owner.request(if keep_certificates { Action::AcceptWithCertificates } else { Action::Accept }).await
     }
 

@@ -1,6 +1,8 @@
 //! Key files: an Ed25519 private key as PKCS#8 in PEM, as `openssl genpkey -algorithm ed25519` writes it (RFC 8410 §7,
 //! RFC 5958, RFC 7468 §10), or as BIND's tools have it ([`bind`]).
 //!
+//! A post-quantum key has a PEM label of its own, around its 32-byte secret.
+//!
 //! Read: version 1, and version 2 with a public key that fits. Written: version 1, mode 0600, never over a file.
 
 pub mod bind;
@@ -19,19 +21,39 @@ use zeroize::Zeroizing;
 use crate::input::{self, InputError};
 use crate::internal::public_key;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::{OwnerKey, PostQuantumKey};
 use torrens_core::text::pem;
 use torrens_link::internal::durable;
 use torrens_registry::ca::public_key::ED25519;
 
 const LABEL: &str = "PRIVATE KEY";
+const POST_QUANTUM_LABEL: &str = "TORRENS POST QUANTUM PRIVATE KEY";
 
+/// Loads an Ed25519 key. [`Signer::load`](crate::signer::Signer::load) also loads post-quantum keys.
 pub fn load(path: &Path) -> Result<SecretKey, InputError> {
+    let OwnerKey::Ed25519(key) = load_any(path)? else {
+        let cause =
+            "this is a post-quantum key, but only an Ed25519 key works here: create one with `torrens key generate`";
+        return Err(InputError::new(path, None, cause));
+    };
+    Ok(key)
+}
+
+/// Unstable: loads a key of either kind.
+#[doc(hidden)]
+pub fn load_any(path: &Path) -> Result<OwnerKey, InputError> {
     from_text(path, &input::read_text(path)?)
 }
 
 /// Parses text already read from `path`, which may be a pipe.
-pub(crate) fn from_text(path: &Path, text: &str) -> Result<SecretKey, InputError> {
-    let key = if text.contains(locked::LOCKED_KEY_LABEL) { locked::open(path, text) } else { parse(text) };
+pub(crate) fn from_text(path: &Path, text: &str) -> Result<OwnerKey, InputError> {
+    let key = if text.contains(locked::LOCKED_KEY_LABEL) {
+        locked::open(path, text).map(OwnerKey::Ed25519)
+    } else if pem::blocks(text).any(|block| block.label() == POST_QUANTUM_LABEL) {
+        parse_post_quantum(text).map(OwnerKey::PostQuantum)
+    } else {
+        parse(text).map(OwnerKey::Ed25519)
+    };
     let key = key.map_err(|(line, what)| InputError::new(path, line, what))?;
     if let Ok(metadata) = std::fs::metadata(path)
         && is_exposed(&metadata)
@@ -50,6 +72,10 @@ fn is_exposed(metadata: &Metadata) -> bool {
 /// Writes a new key file. An existing file is left as it is.
 pub fn create(path: &Path, key: &SecretKey) -> Result<(), InputError> {
     write_new(path, &to_pem(key), 0o600)
+}
+
+pub(crate) fn create_post_quantum(path: &Path, key: &PostQuantumKey) -> Result<(), InputError> {
+    write_new(path, &pem::encode(POST_QUANTUM_LABEL, key.secret()), 0o600)
 }
 
 /// Opens a new file that nobody else can read.
@@ -89,6 +115,14 @@ fn parse(text: &str) -> Result<SecretKey, Complaint> {
     })?;
     let der = block.decode().map_err(|error| (Some(error.line), error.cause))?;
     decode(&der).map_err(|cause| (Some(block.data_line()), cause))
+}
+
+fn parse_post_quantum(text: &str) -> Result<PostQuantumKey, Complaint> {
+    // Looking for both labels refuses a file with a key of each kind.
+    let block = pem::find(text, &[POST_QUANTUM_LABEL, LABEL]).map_err(|error| (Some(error.line), error.cause))?;
+    let secret = block.decode().map_err(|error| (Some(error.line), error.cause))?;
+    let damaged = |_| (Some(block.data_line()), "the key is damaged: it does not have 32 bytes".into());
+    Ok(PostQuantumKey::from_secret(secret[..].try_into().map_err(damaged)?))
 }
 
 const NOT_ED25519: &str =

@@ -12,16 +12,18 @@ use crate::signing::description::describe;
 use torrens_core::crypto::ed25519::PublicKey;
 pub use torrens_core::crypto::ed25519::{SecretKey, Signature};
 pub use torrens_core::crypto::p256::HardwareKey;
+use torrens_core::internal::{OwnerKey, PostQuantumKey};
 use torrens_core::text::{layout, without_whitespace};
 use torrens_registry::directory::operation::{Operation, SignedOperation};
 
 pub enum Signer {
     File(SecretKey),
+    /// A key that cannot be exported: one in an SSH agent, or a post-quantum key from a file.
     Agent(AgentKey),
     Passkey(Passkey),
 }
 
-/// A signature with what there is to know of a key in hardware.
+/// A signature, with the further data of a hardware key or a post-quantum key.
 pub type Signed = (Signature, Option<HardwareKey>);
 
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +42,21 @@ impl Signer {
         Ok(Self::File(key))
     }
 
+    /// Like [`Self::create`], for a key that signs with both Ed25519 and ML-DSA-65. It needs protocol version 20.
+    pub fn create_post_quantum(path: &Path) -> Result<Self, InputError> {
+        let key = PostQuantumKey::generate(&mut OsRng);
+        keyfile::create_post_quantum(path, &key)?;
+        Ok(Self::of(OwnerKey::PostQuantum(key)))
+    }
+
+    /// Released programs match this enum exhaustively, so a post-quantum key has no variant of its own.
+    pub(crate) fn of(key: OwnerKey) -> Self {
+        match key {
+            OwnerKey::Ed25519(key) => Self::File(key),
+            OwnerKey::PostQuantum(key) => Self::Agent(AgentKey::post_quantum(key)),
+        }
+    }
+
     /// From a key file; from the public half of a key that an SSH agent has, as `ssh-keygen` and `ssh-add -L` write it;
     /// or from what `torrens key passkey` wrote.
     pub fn load(path: &Path) -> Result<Self, InputError> {
@@ -53,7 +70,7 @@ impl Signer {
             return Ok(Self::Passkey(passkey));
         }
         match AgentKey::parse(&trimmed) {
-            None => keyfile::from_text(path, text).map(Self::File),
+            None => keyfile::from_text(path, text).map(Self::of),
             Some(Ok(key)) => Ok(Self::Agent(key)),
             Some(Err(what)) => Err(InputError::new(path, Some(1), what)),
         }

@@ -8,6 +8,7 @@
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
 
@@ -16,6 +17,7 @@ use crate::limits::MAX_AGENT_ANSWER;
 use crate::relying::keys::ssh::{self, SshKey};
 use torrens_core::crypto::ed25519::{PublicKey, Signature};
 use torrens_core::crypto::p256::{Assertion, HardwareKey, Point, normalized};
+use torrens_core::internal::PostQuantumKey;
 
 const SIGN_REQUEST: u8 = 13;
 const SIGN_RESPONSE: u8 = 14;
@@ -27,7 +29,8 @@ const SECURITY_KEY: &str = "sk-ecdsa-sha2-nistp256@openssh.com";
 /// A supported key wrapped at 64 columns takes about four lines.
 const MAX_KEY_LINES: usize = 32;
 
-/// The public half of a key that an agent has.
+/// The public half of a key that an agent has. [`Signer`](crate::signer::Signer) also keeps a post-quantum key in it,
+/// which needs no agent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AgentKey {
     /// As SSH writes it.
@@ -43,6 +46,7 @@ enum Kind {
         key: Point,
         application: Option<Vec<u8>>,
     },
+    PostQuantum(Arc<PostQuantumKey>),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -73,7 +77,7 @@ impl AgentKey {
             let kind = if is_known { kind } else { "in this file" };
             return Some(Err(format!(
                 "the key type {kind} is not supported: generate a key with `ssh-keygen -t ed25519`, or on a security key \
-                 with `ssh-keygen -t ecdsa-sk`"
+                 with `ssh-keygen -t ecdsa-sk`. A post-quantum key is a file from `torrens key generate --post-quantum`"
             )));
         }
         let key = SshKey::from_words(kind, words.take(MAX_KEY_LINES)).ok().and_then(|key| Self::of(&key));
@@ -92,16 +96,25 @@ impl AgentKey {
         Some(Self { blob: key.blob().to_vec(), kind })
     }
 
+    pub(super) fn post_quantum(key: PostQuantumKey) -> Self {
+        Self { blob: Vec::new(), kind: Kind::PostQuantum(Arc::new(key)) }
+    }
+
     /// What it is known by.
     pub fn public(&self) -> PublicKey {
         match &self.kind {
             Kind::Ed25519(key) => *key,
             Kind::P256 { key, .. } => key.identity(),
+            Kind::PostQuantum(key) => key.public(),
         }
     }
 
     /// Has the agent sign, which may wait for its user.
     pub fn sign(&self, message: &[u8; 32]) -> Result<Signed, AgentError> {
+        if let Kind::PostQuantum(key) = &self.kind {
+            let (signature, half) = key.sign(message);
+            return Ok((signature, Some(half)));
+        }
         let socket = std::env::var_os("SSH_AUTH_SOCK").ok_or(AgentError::NoAgent)?;
         let mut agent = UnixStream::connect(socket).map_err(AgentError::Unreachable)?;
         let request = [&[SIGN_REQUEST], &framed(&self.blob)[..], &framed(message), &[0; 4]].concat();
@@ -125,6 +138,7 @@ impl AgentKey {
         let (key, application) = match &self.kind {
             Kind::Ed25519(_) => return Some((Signature::from_bytes(signature.try_into().ok()?), None)),
             Kind::P256 { key, application } => (*key, application),
+            Kind::PostQuantum(_) => return None,
         };
         let mut both = [0; 64];
         for half in both.chunks_mut(32) {

@@ -25,6 +25,7 @@ use torrens_registry::directory::operation::{Action, Operation, RecordChange, Si
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::Role;
 use torrens_registry::internal::access::{AccessRequest, RecordKind};
+use torrens_registry::internal::post_quantum::size_for_pacing;
 use torrens_registry::internal::signed::Endorsement;
 use torrens_registry::protocol::rank::turn_of;
 use torrens_zone::name::Name;
@@ -70,6 +71,10 @@ impl Placement for Place {
 
     fn cost(request: &[u8]) -> u64 {
         cost::estimate(request)
+    }
+
+    fn size_for_pacing(request: &[u8]) -> usize {
+        size_for_pacing(request)
     }
 
     fn sealed_cost(envelope: &[u8]) -> u64 {
@@ -258,6 +263,7 @@ fn without_refused(
 mod tests {
     use super::*;
     use torrens_core::committee::{Committee, ReplicaId};
+    use torrens_core::internal::{OwnerKey, PostQuantumKey};
 
     /// The number of replicas that propose a request on `title` at once, if each receives it from a client.
     fn proposers(title: &Name) -> usize {
@@ -292,6 +298,30 @@ mod tests {
             let kept = without_refused(&machine, &mut pool, &mut Pacing::default(), block, vec![b"second".to_vec()]);
             assert_eq!(kept.len(), usize::from(follows), "{first}, {second}");
         }
+    }
+
+    #[test]
+    fn a_post_quantum_request_passes_a_flood_of_large_ones() {
+        let mut pool = Pool::new(Committee::new(4).unwrap(), ReplicaId(0));
+        let add = |pool: &mut Pool, bytes: &[u8]| {
+            let digest = SignedOperation::digest_of_bytes(bytes);
+            let kind = Kind::Operation { valid_until: Timestamp(1000), place: nowhere(PublicKey(digest.0)) };
+            pool.add(digest, bytes.into(), kind, 10)
+        };
+        let flood = (0_u32..).take_while(|number| add(&mut pool, &number.to_be_bytes().repeat(1024)).is_ok()).count();
+        assert!(flood > 1000);
+
+        let operation = SignedOperation::from_bytes(&crate::fixture::Owner::new("alice").act(Action::Cancel)).unwrap();
+        let keys =
+            Vec::from_iter((0..8).map(|secret| OwnerKey::PostQuantum(PostQuantumKey::from_secret(&[secret; 32]))));
+        let signers = Vec::from_iter(keys.iter().map(OwnerKey::public));
+        let mut keys = keys.iter();
+        let request = operation.operation.sign_with(&signers, |_, digest| Some(keys.next()?.sign(digest)));
+        let request = request.unwrap().to_bytes();
+        add(&mut pool, &request).unwrap();
+        let limits = (MAX_OPERATIONS_PER_BLOCK, PAYLOAD_FOR_OPERATIONS);
+        let taken = pool.take(10, limits, Timestamp(0), |_| Standing::Due, |_, _| Timestamp(0)).operations;
+        assert!(taken.contains(&request) && taken.len() < 20, "{}", taken.len());
     }
 
     #[test]

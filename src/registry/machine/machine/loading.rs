@@ -283,6 +283,7 @@ pub(crate) fn load_directory(
     directory.load_beacons(&table(Table::Beacon)).map_err(|_| missing("beacons"))?;
     directory.load_quotas(meta).ok_or_else(|| missing("quotas"))?;
     directory.load_operator_names(meta).ok_or_else(|| missing("operators' names"))?;
+    directory.load_invitation_key(meta).ok_or_else(|| missing("key for invitations"))?;
     directory.load_member_hosts(meta).ok_or_else(|| missing("members' hosts"))?;
     directory.load_prefix_zones(meta).ok_or_else(|| missing("zones of prefixes"))?;
     directory.load_access(meta).ok_or_else(|| missing("access state"))?;

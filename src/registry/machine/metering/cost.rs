@@ -23,6 +23,7 @@ const REQUEST: u64 = 40;
 const REQUEST_KIB: u64 = 80;
 /// Verifying one signature. The slowest algorithm in an ACME request is P-384; RSA-4096 is faster.
 const ED25519: u64 = 50;
+/// A post-quantum signer takes about as long for both halves, and pays the same besides its bytes.
 const P256: u64 = 150;
 const ACME_SIGNATURE: u64 = 700;
 /// Hashing and writing a row, and 1 KiB of it.

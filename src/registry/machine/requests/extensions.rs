@@ -14,9 +14,10 @@ use torrens_registry::ca::acme::deactivation::{Deactivation, Target};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::quota::change::VerifiedChange;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{NEWEST, Rules};
+use torrens_registry::directory::rules::{NEWEST, Rules, WITH_POST_QUANTUM_KEYS};
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::governance::{SignedAction, SignedStatement, VerifiedAction, VerifiedStatement};
+use torrens_registry::internal::post_quantum::mentions_post_quantum_key;
 use torrens_registry::internal::{LostCertificate, VerifiedNote};
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_registry::protocol::refusal::AdmissionError;
@@ -43,11 +44,12 @@ impl Request {
         matches!(class.kind, RequestKind::Extension(_)).then_some(class.since)
     }
 
-    /// The first protocol version that has this kind of proposal or statement, if the cluster may not be there yet.
+    /// The first protocol version that has this kind of proposal, statement or key, if the cluster may not be there yet.
     pub(crate) fn since_version(bytes: &[u8], rules: &Rules) -> Option<u16> {
         let action = || SignedAction::since_version(bytes);
         let statement = || SignedStatement::from_bytes(bytes).map(|signed| signed.statement.since_version());
-        (rules.in_force() < NEWEST).then(|| action().or_else(statement)).flatten()
+        let key = || mentions_post_quantum_key(bytes).then_some(WITH_POST_QUANTUM_KEYS);
+        (rules.in_force() < NEWEST).then(|| action().or_else(statement).or_else(key)).flatten()
     }
 
     /// Decodes a request and verifies its signatures.
@@ -59,7 +61,7 @@ impl Request {
             Extension::Proposal => Self::Proposal(VerifiedAction::read(bytes, rules)?),
             Extension::Note => Self::Note(VerifiedNote::read(bytes, rules)?),
             Extension::Statement => Self::Statement(Box::new(VerifiedStatement::read(bytes, rules)?)),
-            Extension::Staged => Self::Staged(Box::new(Staged::read(bytes, rules.network())?)),
+            Extension::Staged => Self::Staged(Box::new(Staged::read_under(rules.in_force(), bytes, rules.network())?)),
             Extension::LostCertificate => {
                 Self::LostCertificate(LostCertificate::from_request(bytes).ok_or(Refusal::Malformed)?)
             }

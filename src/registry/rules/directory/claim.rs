@@ -11,8 +11,33 @@ use zeroize::Zeroizing;
 
 use torrens_core::constant_time::BASE64URL_NOPAD;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::internal::{OwnerKey, PostQuantumKey};
 
 const PREFIX: &str = "torrens-claim:";
+const POST_QUANTUM_PREFIX: &str = "torrens-pq-claim:";
+
+/// Unstable: the key of a code of either kind. A [`ClaimCode`] can hold only an Ed25519 key.
+#[doc(hidden)]
+pub fn parse_claim(text: &str) -> Option<OwnerKey> {
+    let Some(encoded) = text.trim().strip_prefix(POST_QUANTUM_PREFIX) else {
+        return Some(OwnerKey::Ed25519(ClaimCode::parse(text)?.0));
+    };
+    let secret = BASE64URL_NOPAD.decode(encoded)?;
+    Some(OwnerKey::PostQuantum(PostQuantumKey::from_secret(secret[..].try_into().ok()?)))
+}
+
+/// Unstable: the inverse of [`parse_claim`].
+#[doc(hidden)]
+pub fn claim_text(key: &OwnerKey) -> Zeroizing<String> {
+    match key {
+        OwnerKey::Ed25519(key) => encode(PREFIX, &key.seed()),
+        OwnerKey::PostQuantum(key) => encode(POST_QUANTUM_PREFIX, key.secret()),
+    }
+}
+
+fn encode(prefix: &str, secret: &[u8; 32]) -> Zeroizing<String> {
+    Zeroizing::new([prefix, &BASE64URL_NOPAD.encode(secret)].concat())
+}
 
 pub struct ClaimCode(SecretKey);
 
@@ -28,7 +53,7 @@ impl ClaimCode {
     }
 
     pub fn to_text(&self) -> Zeroizing<String> {
-        Zeroizing::new([PREFIX, &BASE64URL_NOPAD.encode(&self.0.seed()[..])].concat())
+        encode(PREFIX, &self.0.seed())
     }
 
     /// The key to offer the title to.

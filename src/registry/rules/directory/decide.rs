@@ -41,6 +41,7 @@ use super::apply::{CertificateRequest, Change, Revocation};
 use super::delays::Delays;
 use super::frozen_text;
 use super::operation::{Action, Operation, RecordChange, SignedOperation, VerifiedOperation};
+use super::post_quantum::is_owner_key;
 use super::prefixes::aliases;
 use super::primary::ZoneSource;
 use super::quota::Quota;
@@ -50,7 +51,8 @@ use super::rrsets::{Edits, Rrsets, edited_names, is_consent};
 use super::rules::{
     NEWEST, WITH_ACCESS_CONTROL, WITH_ACME, WITH_CHALLENGES, WITH_CLASSLESS_TITLES, WITH_DELAYS, WITH_LARGE_TITLES,
     WITH_OWNER_SIGNATURES, WITH_PAID_READS, WITH_PASSKEY_ORIGINS, WITH_PERSONAL_WITHDRAWALS, WITH_PORTABLE_RECORDS,
-    WITH_RDATA_CASE, WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
+    WITH_POST_QUANTUM_KEYS, WITH_RDATA_CASE, WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS,
+    WITH_UNDISTURBED_OWNERS,
 };
 use super::safeguards::is_subset;
 use super::signed_forms::{Endorsement, Naming};
@@ -85,7 +87,7 @@ pub struct Context {
 /// Ordered bytes as an operation whose signature holds. The first half of an outcome, and the costly one: it needs no
 /// state but the version of the rules.
 pub fn admit(bytes: &[u8], rules: u16) -> Result<VerifiedOperation, Refusal> {
-    verify(read(bytes, rules)?)
+    verify_under(rules, read(bytes, rules)?)
 }
 
 /// Bytes as an operation, whoever signed it.
@@ -100,10 +102,19 @@ pub fn read(bytes: &[u8], rules: u16) -> Result<SignedOperation, Refusal> {
 
 /// An operation whose signature holds.
 pub fn verify(signed: SignedOperation) -> Result<VerifiedOperation, Refusal> {
+    verify_under(NEWEST, signed)
+}
+
+/// Earlier versions decode a post-quantum signature and find it invalid. A sealed operation stores that refusal.
+pub(super) fn verify_under(rules: u16, signed: SignedOperation) -> Result<VerifiedOperation, Refusal> {
     let signer = signed.signer;
-    // Nothing verifies under a key that is not usable.
-    signed.verify().ok_or_else(|| {
-        if signer.is_usable() { Refusal::BadSignature { signer } } else { Refusal::BadPublicKey { key: signer } }
+    let is_supported = rules >= WITH_POST_QUANTUM_KEYS || signed.post_quantum_signers() == 0;
+    is_supported.then(|| signed.verify()).flatten().ok_or_else(|| {
+        if is_owner_key(&signer, rules) {
+            Refusal::BadSignature { signer }
+        } else {
+            Refusal::BadPublicKey { key: signer }
+        }
     })
 }
 
@@ -210,7 +221,7 @@ impl Step<'_> {
                 return Err(Rejection::JointOffer.into());
             }
             Action::Transfer { to } => {
-                check_recipient(title, *to)?;
+                check_recipient(title, *to, context.rules)?;
                 let effect = signers::effect(title, verified.signers(), context.now, one_key)?;
                 signers::offer(&mut next, *to, verified.signers(), effect, context.rules)?
             }
@@ -721,12 +732,12 @@ fn check_cuts(before: &Rrsets, after: &Rrsets, edited: &[Name], cuts: Cuts) -> R
     Ok(())
 }
 
-fn check_recipient(title: &Title, to: PublicKey) -> Result<(), Refusal> {
+fn check_recipient(title: &Title, to: PublicKey, rules: u16) -> Result<(), Refusal> {
     let name = title.name.clone();
     if title.owners().contains(&to) {
         return Err(Refusal::SameOwner { name });
     }
-    if !to.is_usable() {
+    if !is_owner_key(&to, rules) {
         return Err(Refusal::UnusableRecipient { name, key: to });
     }
     Ok(())

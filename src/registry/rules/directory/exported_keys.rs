@@ -6,16 +6,19 @@
 
 use std::sync::Arc;
 
+use super::post_quantum::is_owner_key;
 use super::protection::{Protected, Protection};
 use super::publish::owner_in;
+use super::rules::NEWEST;
 use super::title::Title;
 use crate::limits::MAX_PROTECTION_ROW;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::crypto::p256::Point;
+use torrens_zone::master::ZoneFile;
 use torrens_zone::prefix::Titles;
 use torrens_zone::records::PROTECTION_KEY;
-use torrens_zone::rrset::Rrset;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 type Encoded = (Protection, Vec<(PublicKey, Point)>);
 
@@ -38,7 +41,7 @@ impl Title {
     /// the encoded protection, since only those can be reviewed.
     pub(super) fn import_keys(&mut self, keys: &Rrset, titles: Titles) -> Option<()> {
         let Some(encoded) = keys.rdatas().iter().find_map(|rdata| rdata.strip_prefix(PROTECTION_KEY)) else {
-            self.owner = owner_in(keys).filter(PublicKey::is_usable)?;
+            self.owner = owner_in(keys).filter(|key| is_owner_key(key, NEWEST))?;
             return Some(());
         };
         let (protection, hardware): Encoded = codec::decode(encoded, MAX_PROTECTION_ROW).ok()?;
@@ -50,6 +53,17 @@ impl Title {
         self.hardware = (!hardware.is_empty()).then(|| Arc::new(hardware));
         (self.export_keys().rdatas() == keys.rdatas()).then_some(())
     }
+}
+
+/// Whether the KEY records of a zone file give a title to any post-quantum key, which needs protocol version 20.
+pub fn imports_post_quantum_key(file: &ZoneFile) -> bool {
+    let has_one = |keys: &Rrset| {
+        let encoded = keys.rdatas().iter().find_map(|rdata| rdata.strip_prefix(PROTECTION_KEY));
+        let encoded = encoded.and_then(|it| codec::decode::<Encoded>(it, MAX_PROTECTION_ROW).ok());
+        let protection = encoded.map(|(protection, _)| protection).or_else(|| owner_in(keys).map(Protection::none));
+        protection.is_some_and(|it| it.has_post_quantum_key())
+    };
+    file.records.values().filter(|rrset| rrset.rtype == Rtype::KEY).any(has_one)
 }
 
 #[cfg(test)]

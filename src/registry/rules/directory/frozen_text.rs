@@ -17,3 +17,6 @@ pub(super) const TYPE_NOT_VALIDATED: &str = "the zone's policy has `record-types
 pub(super) const TOO_MANY_ENDORSEMENTS: &str =
     "the signatures for the keys at one name may take at most 256 KiB: publish all its keys again in one command";
 const _: () = assert!(crate::limits::MAX_ENDORSEMENT_BYTES_PER_NAME == 256 * 1024);
+
+pub(super) const TOO_MANY_REGISTRANTS: &str = "a registration with a post-quantum key can have three signers, two of them \
+    post-quantum: add other keys afterwards with `torrens title protect`";

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::policy::Policy;
+use super::post_quantum::is_owner_key;
 use super::prefixes::aliases;
 use super::primary::ZoneSource;
 use super::rrsets::{Entry, Rrsets};
@@ -57,7 +58,7 @@ impl Directory {
         time: Timestamp,
         rules: u16,
     ) -> Result<(Self, Vec<Row>), GenesisError> {
-        if !registry.is_usable() {
+        if !is_owner_key(&registry, rules) {
             return Err(GenesisError::BadRegistryKey(registry));
         }
         if files.is_empty() {

@@ -7,16 +7,22 @@
 //! The registry's signature has two forms, which differ only in their domain. Protocol versions before 15 accept only the
 //! first, and forget a used code for good if their time runs ahead. A code of the second form cannot be among those, so it
 //! is valid after any `recover-time` proposal.
+//!
+//! A post-quantum registry key signs with its Ed25519 half alone, so that codes stay short.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use super::Directory;
 use torrens_core::codec;
 use torrens_core::constant_time::BASE64URL_NOPAD;
 use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::internal::OwnerKey;
+use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
@@ -24,6 +30,9 @@ use torrens_zone::name::Name;
 const PREFIX: &str = "torrens-invitation:";
 /// Bytes of a code: more than a seed, a time and a signature have.
 const MAX_CODE: usize = 128;
+/// Unstable: the row of [`Table::Meta`] with a post-quantum registry key and its Ed25519 half.
+#[doc(hidden)]
+pub const INVITATION_KEY_ROW: &[u8] = b"invitation-key";
 
 static INVITED: Domain = Domain::new("torrens v1 invitation");
 static INVITED_SINCE_15: Domain = Domain::new("torrens v1 invitation since version 15");
@@ -55,6 +64,30 @@ fn invited(domain: &Domain, network: &Digest, zone: &Name, key: &PublicKey, unti
     domain.hash(&[&network.0, zone.as_wire(), &key.0, &until.0.to_be_bytes()])
 }
 
+impl Directory {
+    /// Unstable: the Ed25519 key with which `registry` signs invitations, if it is known.
+    #[doc(hidden)]
+    pub fn invitation_key(&self, registry: &PublicKey) -> Option<PublicKey> {
+        let half = self.invitation_key.filter(|(key, _)| key == registry).map(|(_, half)| half);
+        if registry.is_post_quantum() { half } else { Some(*registry) }
+    }
+
+    /// Unstable: records the Ed25519 half of a post-quantum registry key.
+    #[doc(hidden)]
+    pub fn set_invitation_key(&mut self, registry: PublicKey, half: PublicKey) -> Row {
+        self.invitation_key = Some((registry, half));
+        Row::put(Table::Meta, INVITATION_KEY_ROW, codec::encode(&(registry, half)))
+    }
+
+    /// Unstable: returns `None` if the row is damaged.
+    #[doc(hidden)]
+    pub fn load_invitation_key(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
+        let row = meta.get(INVITATION_KEY_ROW).map(|row| codec::decode(row, usize::MAX));
+        self.invitation_key = row.transpose().ok()?;
+        Some(())
+    }
+}
+
 /// A code: whoever has it can register.
 pub struct InvitationCode {
     key: SecretKey,
@@ -78,6 +111,21 @@ impl InvitationCode {
         key: SecretKey,
     ) -> Self {
         let signature = registry.sign(&invited(&INVITED_SINCE_15, network, zone, &key.public(), until).0);
+        Self { key, until, signature }
+    }
+
+    /// Unstable: like [`Self::new`] or [`Self::since_version_15`], for either kind of registry key.
+    #[doc(hidden)]
+    pub fn by_any_key(
+        network: &Digest,
+        zone: &Name,
+        until: Timestamp,
+        registry: &OwnerKey,
+        key: SecretKey,
+        is_version_15: bool,
+    ) -> Self {
+        let domain = if is_version_15 { &INVITED_SINCE_15 } else { &INVITED };
+        let signature = registry.sign_with_ed25519(&invited(domain, network, zone, &key.public(), until).0);
         Self { key, until, signature }
     }
 

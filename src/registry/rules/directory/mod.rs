@@ -37,7 +37,7 @@ mod consent_index;
 pub mod decide;
 pub mod delays;
 pub mod expiry;
-mod exported_keys;
+pub(crate) mod exported_keys;
 mod frozen_text;
 pub(crate) mod genesis;
 pub mod invitation;
@@ -53,6 +53,7 @@ pub mod place;
 pub mod policies;
 pub mod policy;
 pub(crate) mod portability;
+pub(crate) mod post_quantum;
 #[doc(hidden)]
 pub mod prefixes;
 pub mod primary;

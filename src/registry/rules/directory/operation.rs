@@ -6,8 +6,8 @@
 //! Where several keys have to agree ([`super::protection`]), each signs the operation together with the list of all
 //! signers: nobody can take one off, and make another operation of it.
 //!
-//! Keys that live in hardware sign the same ([`torrens_core::crypto::p256`]); what there is to know of them beside a signature
-//! stands behind the signatures, in the same order.
+//! [Hardware keys](torrens_core::crypto::p256) and post-quantum keys sign the same message. Their further data follows the
+//! signatures, in the same order.
 
 use std::collections::BTreeSet;
 
@@ -179,7 +179,7 @@ pub struct SignedOperation {
     /// Further signers, if there are any.
     #[serde(skip)]
     pub others: Vec<(PublicKey, Signature)>,
-    /// Those of all signers that live in hardware.
+    /// One entry for each signer that is a hardware key or a post-quantum key.
     #[serde(skip)]
     pub hardware: Vec<HardwareKey>,
 }
@@ -240,6 +240,24 @@ impl Operation {
         self.signed_by(signatures)
     }
 
+    /// Unstable: has `sign` sign for each of `signers`. Returns `None` if there are none, or if it fails.
+    #[doc(hidden)]
+    pub fn sign_with(
+        self,
+        signers: &[PublicKey],
+        mut sign: impl FnMut(&PublicKey, &[u8; 32]) -> Option<(Signature, Option<HardwareKey>)>,
+    ) -> Option<SignedOperation> {
+        let digest = self.digest_to_sign(signers);
+        let mut signatures = Vec::new();
+        let mut hardware = Vec::new();
+        for signer in signers {
+            let (signature, entry) = sign(signer, &digest.0)?;
+            signatures.push((*signer, signature));
+            hardware.extend(entry);
+        }
+        Some(SignedOperation { hardware, ..self.signed_by(signatures)? })
+    }
+
     /// What each of these signs, who are all that do.
     pub fn digest_to_sign(&self, signers: &[PublicKey]) -> Digest {
         match signers {
@@ -263,7 +281,7 @@ impl SignedOperation {
     pub fn with_hardware(self, mut hardware: Vec<HardwareKey>) -> Self {
         let signers = || [self.signer].into_iter().chain(self.others.iter().map(|(other, _)| *other));
         hardware.sort_by_cached_key(|key| {
-            let identity = key.key.identity();
+            let identity = key.identity();
             signers().position(|signer| signer == identity)
         });
         Self { hardware, ..self }
@@ -340,7 +358,7 @@ impl SignedOperation {
         let mut signers = vec![signer];
         signers.extend(others.iter().map(|(other, _)| *other));
         let signed = operation.digest_to_sign(&signers);
-        let known: Vec<(PublicKey, &HardwareKey)> = hardware.iter().map(|key| (key.key.identity(), key)).collect();
+        let known: Vec<(PublicKey, &HardwareKey)> = hardware.iter().map(|key| (key.identity(), key)).collect();
         // Each belongs to another signer, in their order: in any other, anybody could give the operation another
         // digest.
         let mut rest = signers.iter();
@@ -351,9 +369,10 @@ impl SignedOperation {
         };
         let all = [(&signer, &signature)].into_iter().chain(others.iter().map(|(other, signature)| (other, signature)));
         let hold = are_signers && { all }.all(holds);
-        let foreign = known.iter().find(|(_, key)| key.assertion.as_ref().is_some_and(|it| is_foreign(it, &signed.0)));
+        let p256 = || known.iter().filter(|(identity, _)| !identity.is_post_quantum());
+        let foreign = p256().find(|(_, key)| key.assertion.as_ref().is_some_and(|it| is_foreign(it, &signed.0)));
         let foreign_passkey = foreign.map(|(identity, _)| Box::new(*identity));
-        let hardware = known.into_iter().map(|(identity, key)| (identity, key.key)).collect();
+        let hardware = p256().map(|(identity, key)| (*identity, key.key)).collect();
         hold.then_some(VerifiedOperation { operation, signers, hardware, foreign_passkey, digest, bytes })
     }
 }
@@ -380,7 +399,9 @@ impl VerifiedOperation {
         Self { operation, signers, hardware, foreign_passkey: self.foreign_passkey.clone(), digest, bytes: None }
     }
 
-    pub(super) fn bytes(&self) -> Option<&[u8]> {
+    /// Unstable: the signed bytes, if replicas may keep them as evidence.
+    #[doc(hidden)]
+    pub fn bytes(&self) -> Option<&[u8]> {
         self.bytes.as_deref()
     }
 

@@ -129,8 +129,9 @@ use serde::{Deserialize, Serialize};
 
 use super::access::grant::RecordKind;
 use super::operation::RecordChange;
+use super::post_quantum::is_owner_key;
 use super::rrsets::is_consent;
-use super::rules::{OLDEST, WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY};
+use super::rules::{NEWEST, OLDEST, WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY};
 use super::title::NOBODY;
 use crate::limits::{MAX_DELEGATED_TYPES, MAX_DELEGATES, MAX_KEYS_PER_SET, MAX_PROTECTION_DELAY, MAX_SIGNATURES};
 use torrens_core::crypto::ed25519::PublicKey;
@@ -240,7 +241,7 @@ impl KeySet {
     pub fn new(needed: u8, mut keys: Vec<PublicKey>) -> Result<Self, ProtectionFault> {
         keys.sort_unstable();
         let set = Self { needed, keys };
-        set.check().map(|()| set)
+        set.check(NEWEST).map(|()| set)
     }
 
     pub fn one(key: PublicKey) -> Self {
@@ -259,13 +260,13 @@ impl KeySet {
         &mut self.keys
     }
 
-    fn check(&self) -> Result<(), ProtectionFault> {
+    fn check(&self, rules: u16) -> Result<(), ProtectionFault> {
         let is_ascending = self.keys.windows(2).all(|pair| pair[0] < pair[1]);
         let is_possible = (1..=self.keys.len()).contains(&usize::from(self.needed));
         if !is_ascending || !is_possible || self.keys.len() > MAX_KEYS_PER_SET {
             return Err(ProtectionFault::Quorum { needed: self.needed, keys: self.keys.len() });
         }
-        match self.keys.iter().find(|key| !key.is_usable()) {
+        match self.keys.iter().find(|key| !is_owner_key(key, rules)) {
             Some(key) => Err(ProtectionFault::BadKey(*key)),
             None => Ok(()),
         }
@@ -324,7 +325,11 @@ impl Protection {
     /// Like [`Self::check`], in a zone with this option.
     #[doc(hidden)]
     pub fn check_in(&self, titles: Titles, title: &Name) -> Result<(), ProtectionFault> {
-        self.sets().try_for_each(|(_, set)| set.check())?;
+        self.check_under(NEWEST, titles, title)
+    }
+
+    pub(super) fn check_under(&self, rules: u16, titles: Titles, title: &Name) -> Result<(), ProtectionFault> {
+        self.sets().try_for_each(|(_, set)| set.check(rules))?;
         let mut keys: Vec<PublicKey> = self.sets().flat_map(|(_, set)| set.keys.iter().copied()).collect();
         keys.sort_unstable();
         if let Some(pair) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -348,7 +353,7 @@ impl Protection {
         if self.delegates.len() > MAX_DELEGATES {
             return Err(ProtectionFault::TooManyDelegates(self.delegates.len()));
         }
-        match self.delegates.iter().find(|delegate| !delegate.is_valid(titles, title)) {
+        match self.delegates.iter().find(|delegate| !delegate.is_valid(rules, titles, title)) {
             Some(Delegate { key, name, .. }) => Err(ProtectionFault::BadDelegate { key: *key, name: name.clone() }),
             None => Ok(()),
         }
@@ -431,9 +436,9 @@ impl Protection {
 }
 
 impl Delegate {
-    fn is_valid(&self, titles: Titles, title: &Name) -> bool {
+    fn is_valid(&self, rules: u16, titles: Titles, title: &Name) -> bool {
         let is_ascending = self.types.windows(2).all(|pair| pair[0] < pair[1]);
-        self.key.is_usable()
+        is_owner_key(&self.key, rules)
             && titles.covers(title, &self.name)
             && is_ascending
             && self.types.len() <= MAX_DELEGATED_TYPES

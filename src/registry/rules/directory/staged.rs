@@ -12,14 +12,16 @@
 //! thus cover every part, and it is invalid by itself. The commit's signers must be allowed to make all changes.
 
 use super::Directory;
+use super::access::request::rechunk;
 use super::decide::{self, signers};
 use super::operation::{Action, Operation, RecordChange, SignedOperation, VerifiedOperation};
 use super::refusal::Refusal;
 use super::rejection::Rejection;
-use super::rules::WITH_LARGE_UPDATES;
+use super::rules::{NEWEST, WITH_LARGE_UPDATES};
 use crate::limits::{MAX_OPERATION, MAX_STAGED_PARTS, MAX_STAGED_UPDATE};
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 
 const PREFIX: &[u8; 32] = b"torrens: staged record changes  ";
@@ -46,11 +48,22 @@ pub fn size(changes: &[RecordChange]) -> usize {
 /// Encodes a `Set` operation as its parts, followed by the commit. Returns `None` if it has fewer than two changes or
 /// too many, or if `sign` fails.
 pub fn split(operation: Operation, sign: impl Fn(Operation) -> Option<SignedOperation>) -> Option<Vec<Vec<u8>>> {
+    split_reserving(0, operation, sign)
+}
+
+/// Unstable: like [`split`], leaving `reserved` further bytes in each part for post-quantum signatures.
+#[doc(hidden)]
+pub fn split_reserving(
+    reserved: usize,
+    operation: Operation,
+    sign: impl Fn(Operation) -> Option<SignedOperation>,
+) -> Option<Vec<Vec<u8>>> {
     let Operation { network, zone, title, sequence, previous, valid_until, action: Action::Set { changes } } =
         operation
     else {
         return None;
     };
+    let changes = if reserved > 0 { rechunk(changes, reserved) } else { changes };
     let encode = |parts: &[Digest], changes: &[RecordChange]| {
         let (network, action) = (binding(&network, parts), Action::Set { changes: changes.to_vec() });
         let (zone, title) = (zone.clone(), title.clone());
@@ -64,7 +77,7 @@ pub fn split(operation: Operation, sign: impl Fn(Operation) -> Option<SignedOper
         let mut filled = 0;
         let fitting = rest.chunks(1).take_while(|change| {
             filled += size(change);
-            filled <= PART_BYTES
+            filled + reserved <= PART_BYTES
         });
         let (part, later) = rest.split_at(fitting.count().max(1));
         requests.push(encode(&[], part)?);
@@ -90,14 +103,20 @@ impl Staged {
 
     /// Decodes a request for this cluster and verifies its signatures.
     pub fn read(bytes: &[u8], network: Digest) -> Result<Self, Refusal> {
+        Self::read_under(NEWEST, bytes, network)
+    }
+
+    /// Unstable: like [`Self::read`], in a protocol version that has staged requests.
+    #[doc(hidden)]
+    pub fn read_under(rules: u16, bytes: &[u8], network: Digest) -> Result<Self, Refusal> {
         let (parts, operation) = Self::fields(bytes).ok_or(Refusal::Malformed)?;
         let parts: Vec<Digest> = parts.iter().copied().map(Digest).collect();
-        let signed = decide::read(operation, WITH_LARGE_UPDATES)?;
+        let signed = decide::read(operation, rules)?;
         decide::check_network(&signed.operation, binding(&network, &parts))?;
         if !matches!(&signed.operation.action, Action::Set { changes } if !changes.is_empty()) {
             return Err(Refusal::Malformed);
         }
-        let verified = decide::verify(signed)?;
+        let verified = decide::verify_under(rules, signed)?;
         let operation = Operation { network, ..verified.operation().clone() };
         Ok(Self { parts, own: verified.standing_for(operation, SignedOperation::digest_of_bytes(bytes)) })
     }
@@ -150,6 +169,9 @@ impl Staged {
             changes.extend(part);
         }
         changes.extend_from_slice(self.changes());
+        if self.own.signers().iter().any(PublicKey::is_post_quantum) {
+            changes = rechunk(changes, 0);
+        }
         let operation = Operation { action: Action::Set { changes }, ..self.operation().clone() };
         Ok(self.own.standing_for(operation, self.digest()))
     }

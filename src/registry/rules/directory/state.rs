@@ -69,6 +69,8 @@ pub struct Directory {
     pub(super) beacons: Beacons,
     pub(super) rewound: Rewound,
     expiries: Expiries,
+    /// The latest post-quantum registry key, and its Ed25519 half.
+    pub(super) invitation_key: Option<(PublicKey, PublicKey)>,
     /// Used ones, by their end.
     invitations: OrdSet<(Timestamp, PublicKey)>,
 }
@@ -200,6 +202,7 @@ impl Directory {
             beacons: Beacons::default(),
             rewound: Rewound::default(),
             expiries: Expiries::default(),
+            invitation_key: None,
             invitations: OrdSet::new(),
         }
     }

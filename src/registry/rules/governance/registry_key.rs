@@ -17,7 +17,7 @@ pub struct RegistryKeyChange {
     pub key: PublicKey,
     /// By `key`, of [`Self::consent`].
     pub signature: Signature,
-    /// Present if `key` identifies a P-256 key.
+    /// Present if `key` identifies a P-256 key or a post-quantum key.
     pub hardware: Option<Box<HardwareKey>>,
 }
 
@@ -34,7 +34,7 @@ impl RegistryKeyChange {
     pub fn has_consent(&self, network: &Digest) -> bool {
         let message = Self::consent(network, &self.key).0;
         match &self.hardware {
-            Some(hardware) => hardware.key.identity() == self.key && hardware.verify(&message, &self.signature),
+            Some(hardware) => hardware.identity() == self.key && hardware.verify(&message, &self.signature),
             None => self.key.verify(&message, &self.signature),
         }
     }

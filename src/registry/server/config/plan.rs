@@ -42,8 +42,9 @@ use torrens_core::text::{self, layout};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::directory::rules::{
-    WITH_P384, WITH_PORTABLE_RECORDS, WITH_PROPOSALS, WITH_QUOTAS, WITH_RDATA_CASE,
+    WITH_P384, WITH_PORTABLE_RECORDS, WITH_POST_QUANTUM_KEYS, WITH_PROPOSALS, WITH_QUOTAS, WITH_RDATA_CASE,
 };
+use torrens_registry::internal::post_quantum::imports_post_quantum_key;
 use torrens_zone::internal::check_portable_zone;
 use torrens_zone::master::{Checked, ZoneFile, check_zone, import_zone};
 use torrens_zone::name::Name;
@@ -126,6 +127,11 @@ impl Written {
         let committee = parse_structure(&self.structure)?;
         let registry = PublicKey::parse(&self.registry)
             .ok_or_else(|| Part::Registry.invalid(None, "registry: invalid public key"))?;
+        // Invitations need the key's Ed25519 half, which only a proposal records.
+        if registry.is_post_quantum() {
+            let cause = "registry: found with an Ed25519 key, and then run `torrens proposal new registry-key`";
+            return Err(Part::Registry.invalid(None, cause));
+        }
         let mut zones = policies.assign(zones).map_err(|error| match &error {
             AssignError::NoSuchZone(zone) => Part::Policy.invalid(policy::line_of_zone(&self.policy, zone), &error),
             AssignError::TitleTooLarge { .. } => Part::Whole.invalid(None, &error),
@@ -151,6 +157,10 @@ impl Written {
         };
         if let Some((zone, _)) = zones.iter().find(|(zone, _)| self.rules < WITH_PROPOSALS && has_protection(zone)) {
             let cause = format!("zone {}: exported protections need protocol version {WITH_PROPOSALS}", zone.apex);
+            return Err(Part::Whole.invalid(None, cause));
+        }
+        if self.rules < WITH_POST_QUANTUM_KEYS && zones.iter().any(|(zone, _)| imports_post_quantum_key(zone)) {
+            let cause = format!("post-quantum owner keys need protocol version {WITH_POST_QUANTUM_KEYS}");
             return Err(Part::Whole.invalid(None, cause));
         }
         let plan = Plan {

@@ -21,6 +21,7 @@ mod in_force;
 mod lost_certificates;
 mod member_names;
 mod passkeys;
+mod post_quantum;
 mod prefixes;
 mod proposals;
 mod protections;
@@ -376,6 +377,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     signatures::signatures(&mut log);
     deeds::deeds(&mut log);
     access::withdrawals(&mut log);
+    post_quantum::post_quantum(&mut log);
     proposals::algorithm_14(&mut log);
     (Genesis::clone(&log.fixture.genesis), log.steps)
 }

@@ -32,6 +32,13 @@ use torrens_zone::master::ZoneFile;
 
 const REGISTRY_KEY: &str = "plan.registry.key";
 
+/// The plan would refuse a post-quantum key, but only after all members have joined.
+fn founding_registry_key(text: &str) -> Result<PublicKey, String> {
+    let remedy =
+        "found with an Ed25519 key, and then run `torrens proposal new registry-key` with this post-quantum one";
+    public_key(text).and_then(|key| if key.is_post_quantum() { Err(remedy.into()) } else { Ok(key) })
+}
+
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Prints an invitation for each other operator on standard error, and waits for them. Everyone then reads the plan and
@@ -68,7 +75,7 @@ pub struct Args {
     structure: Option<PathBuf>,
     /// Public key that will own the names in the zone files [default: plan.registry.key beside your root share, created
     /// if it is missing]
-    #[arg(long, value_name = "KEY", value_parser = public_key)]
+    #[arg(long, value_name = "KEY", value_parser = founding_registry_key)]
     registry: Option<PublicKey>,
     /// Encrypt plan.registry.key with the passphrase of your root share [default: ask; without a terminal, do not]
     #[arg(long, conflicts_with = "registry")]

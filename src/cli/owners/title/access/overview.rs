@@ -7,9 +7,10 @@ use crate::cli::owners::cert::blocked_table;
 use crate::cli::support::access::{Entry, Rule};
 use crate::cli::support::access::{read_signers, unlisted_warning};
 use crate::cli::support::output::{Failure, Report};
-use torrens_client::Client;
-use torrens_client::internal::BlockedKeyLine;
+use torrens_client::internal::{BlockedKeyLine, PendingProtection};
 use torrens_client::report::protection::WaitingReport;
+use torrens_client::{Client, PublicKey};
+use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_zone::name::Name;
 
@@ -27,6 +28,36 @@ pub(crate) struct Overview {
     blocked_keys: Vec<BlockedKeyLine>,
     /// The serial numbers of revoked certificates that do not fit into the CRL.
     missing_from_crl: Vec<String>,
+    /// Whether curve keys alone can change neither the title's keys nor its records.
+    post_quantum: bool,
+    /// The curve keys that can, now or after a pending request.
+    exposed_keys: Vec<ExposedKey>,
+}
+
+#[derive(Serialize)]
+struct ExposedKey {
+    key: String,
+    /// `owner`, `lock`, `recovery`, `delegate` or `offer`.
+    role: &'static str,
+    /// The party whose pending request would give it that role.
+    requested_by: Option<String>,
+}
+
+impl ExposedKey {
+    fn all(protection: &Protection, offered_to: Option<PublicKey>, pending: &[PendingProtection]) -> Vec<Self> {
+        let mut current = protection.exposed_keys();
+        current.extend(offered_to.filter(|key| !key.is_post_quantum()).map(|key| ("offer", key)));
+        let entry =
+            |(role, key): &(_, PublicKey), requested_by| Self { key: key.to_string(), role: *role, requested_by };
+        let mut all = Vec::from_iter(current.iter().map(|it| entry(it, None)));
+        for request in pending {
+            // A release asks for no keys.
+            let requested = request.protection.meant().map_or_default(|it| it.exposed_keys());
+            let new = requested.iter().filter(|it| !current.contains(it));
+            all.extend(new.map(|it| entry(it, Some(request.by.clone()))));
+        }
+        all
+    }
 }
 
 #[derive(Serialize)]
@@ -51,7 +82,10 @@ impl Overview {
             request: request.clone(),
         };
         let delegation_waits = list.protection.lock.is_some() && list.protection.delay != Some(0);
+        let exposed_keys = ExposedKey::all(&list.protection, list.title.offered_to, &state.waiting);
         let overview = Self {
+            post_quantum: exposed_keys.is_empty(),
+            exposed_keys,
             name: name.clone(),
             grants: list.with_origins(&list.access().grants),
             decisions: list.rules(),
@@ -82,6 +116,16 @@ impl Overview {
             let what = protection.as_deref().unwrap_or("the offer above");
             let sweep = if *ends_grants { "; ends all grants that it does not keep" } else { "" };
             text += &format!("\nPending until {from}, requested by {by}: {what}{sweep}\n");
+        }
+        text += if self.post_quantum {
+            "\nPost-quantum: yes. Curve keys alone cannot change this title's keys or records. Whoever breaks elliptic curves \
+             can still impersonate the replicas, so only signed pins and deeds resist that.\n"
+        } else {
+            "\nPost-quantum: no. Whoever breaks elliptic curves can sign with these keys:\n"
+        };
+        for ExposedKey { key, role, requested_by } in &self.exposed_keys {
+            let pending = requested_by.as_ref().map_or_default(|by| format!(", in the pending request by {by}"));
+            text += &format!("    {role} {key}{pending}\n");
         }
         if !self.blocked_keys.is_empty() {
             text += &format!("\nTLS keys that cannot be certified:\n{}", blocked_table(&self.blocked_keys));

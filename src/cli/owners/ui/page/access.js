@@ -2,7 +2,7 @@
 import { session } from "./client.js";
 import { actions, button, checkbox, field, markErrors, onSubmit, optional, options, submit } from "./controls.js";
 import { Dialog, announceChange, openTask } from "./dialog.js";
-import { isOwn, setLabel } from "./keys.js";
+import { isOwn, setLabel, withNames } from "./keys.js";
 import { el } from "./page/dom.js";
 import { grant, role } from "./page/title.js";
 import { plain, span, time } from "./page/words.js";
@@ -12,7 +12,7 @@ const PURPOSES = ["ssh-user", "ssh-host", "signing", "tls"];
 
 const labelField = (hint, value) => field("input", "label", "Label", `${hint} It stays on this machine.`, { maxlength: 60, value });
 const keyField = () => field("input", "key", "Public key", "The output of the second command. An SSH public key also works.", { required: true });
-const howToGenerate = (where, file) => el("p.steps", null, `${where}, create a key and show its public half:`, el("code", null, `torrens key generate --out ${file}\ntorrens key show --checksum ${file}`));
+const howToGenerate = (where, file) => el("p.steps", null, `${where}, create a key and show its public half:`, el("code", null, `torrens key generate --post-quantum --out ${file}\ntorrens key show --checksum ${file}`));
 
 /** It has buttons to remove entries if `target` names a key. */
 export function accessList(target, entries) {
@@ -24,6 +24,13 @@ export function accessList(target, entries) {
     const note = PURPOSES.includes(kind) && (entry.isSigned ? "Signed by the owners" : "Not signed by the owners, so signed pins leave it out");
     return grant({ ...entry, note }, actions(!isOwn(id) && rowButton("Label", () => relabel(entry)), canRemove && rowButton("Remove", () => remove(target, entry))));
   }));
+}
+
+/** Says whether curve keys alone can change the name. `exposed` lists those that can. */
+export function postQuantumNote(exposed) {
+  if (exposed.length === 0) return el("p", null, "This name is post-quantum: curve keys alone cannot change its keys or records. Whoever breaks elliptic curves can still impersonate the replicas, so only signed pins and deeds resist that.");
+  const item = ({ key, role: kind, requested_by: by }) => el("li", null, `${role(kind)} `, withNames(key), by && ", in a pending request");
+  return el("div", null, el("p", null, "This name is not post-quantum. Whoever breaks elliptic curves can sign with these keys:"), el("ul", null, exposed.map(item)));
 }
 
 function relabel({ kind, id }) {

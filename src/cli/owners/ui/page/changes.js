@@ -30,7 +30,7 @@ const SETTINGS = {
 };
 
 /** `extra` gives the controls for an entry that loses access. */
-export function accessChanges({ added, removed, surviving, written, history_has_gaps: hasGaps, settings, ended_requests: ended }, names = keyNames, extra = () => null) {
+export function accessChanges({ added, removed, surviving, written, history_has_gaps: hasGaps, needs_upgrade: needsUpgrade, settings, ended_requests: ended }, names = keyNames, extra = () => null) {
   const part = (heading, tag, entries, more = () => null) => {
     const draw = (page) => el("ul.access", null, page.map((entry) => grant(entry, more(entry))));
     return entries.length > 0 && [el(tag, null, heading), paged(heading.toLowerCase(), named(entries, names), ({ who, id, can }) => `${who ?? ""} ${id} ${can}`, draw)];
@@ -41,6 +41,7 @@ export function accessChanges({ added, removed, surviving, written, history_has_
     settings.map(({ setting, value }) => el("p", null, SETTINGS[setting](value))),
     ended.map(({ by }) => el("p", null, `The pending request by the ${party(by)} ends.`)),
     part("Keeps access", "h3", surviving),
+    needsUpgrade && el("p", null, "With a post-quantum key, everyone who signs for this name, watches it, or checks its signed pins or its deed must first upgrade torrens to a release after 0.1.2."),
     hasGaps && el("p", null, "The history does not list every change, so removed keys may have deleted records."),
     written.length > 0 && [el("h3", null, "Records to check"), paged("records to check", written, ({ name, rtype, data }) => `${name} ${rtype} ${data}`, writtenTable)]);
 }

@@ -1,5 +1,5 @@
 // The view of one title, with the tasks that the user's keys can do.
-import { accessList, addDelegate, addRecovery, publishKey, recoveryAdvice } from "./access.js";
+import { accessList, addDelegate, addRecovery, postQuantumNote, publishKey, recoveryAdvice } from "./access.js";
 import { alertItems, alertList, byUrgency, hasRights, lossItem, merge, notice } from "./alerts.js";
 import { query, session } from "./client.js";
 import { actions, button, primary, problem } from "./controls.js";
@@ -82,6 +82,7 @@ export class NameView {
       Certificates: part("Certificates", this.certificates, ...ifSigner(this.button("Get a certificate", tasks.issue))),
       History: section("History", this.history.element),
     };
+    this.postQuantum = parts.Access.appendChild(el("div"));
     // The fragment selects the name, so these cannot be links.
     const jumps = Object.entries(parts).map(([name, element]) => button(name, () => element.scrollIntoView(), { "aria-label": `Go to ${name}` }));
     this.details.replaceChildren(el("nav", { "aria-label": "Sections" }, actions(jumps)), ...Object.values(parts));
@@ -99,7 +100,8 @@ export class NameView {
   async loadAccess(head) {
     const version = JSON.stringify([head, this.issued]);
     if (version !== this.accessVersion) {
-      const { grants, signed } = await query({ kind: "access", name: this.target.name });
+      const { grants, signed, exposed_keys: exposed } = await query({ kind: "access", name: this.target.name });
+      this.postQuantum.replaceChildren(postQuantumNote(exposed));
       const owners = grants.filter(({ kind }) => kind === "owner");
       const signedKeys = new Set(signed);
       const isSigned = ({ name, rtype, id }) => signedKeys.has(`${rtype === "SSHFP" ? "_ssh-host." : ""}${name} ${id}`);

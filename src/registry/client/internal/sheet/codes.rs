@@ -15,7 +15,8 @@ use crate::internal::durable;
 use crate::limits::{MAX_SHEET_BYTES, MAX_SHEET_ROWS};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_registry::directory::claim::ClaimCode;
+use torrens_core::internal::OwnerKey;
+use torrens_registry::internal::post_quantum::{claim_text, parse_claim};
 use torrens_zone::name::Name;
 
 struct Entry {
@@ -67,7 +68,7 @@ impl Codes {
                 return Err(problem("expected a title, its claim code and its state, as this command writes them"));
             };
             let title = title::parse(&name.text()).map_err(|cause| problem(&cause))?;
-            let key = ClaimCode::parse(&code.text()).map(|code| code.public());
+            let key = parse_claim(&code.text()).map(|code| code.public());
             let key =
                 key.ok_or_else(|| problem("the claim code is missing or damaged: restore it, or delete the row"))?;
             // Earlier releases wrote titles unescaped.
@@ -94,25 +95,25 @@ impl Codes {
     /// The key for an offer of a title at `head`. Call it at most once for each title.
     ///
     /// A code from before the title's last change, or from another cluster, may have been used or withdrawn, so it is
-    /// replaced.
-    pub fn key_for_offer(&mut self, row: &Row, network: Digest, head: Digest) -> PublicKey {
+    /// replaced. A post-quantum `registry` gets a post-quantum code, because anyone who breaks a curve could use another.
+    pub fn key_for_offer(&mut self, row: &Row, registry: &PublicKey, network: Digest, head: Digest) -> PublicKey {
         // A successor keeps the heads of its predecessor.
         let state = format!("{network}:{head}");
         let entry = self.entries.get(&row.title);
         if let Some(entry) = entry.filter(|it| String::from_utf8_lossy(&self.file[it.state.clone()]).contains(&state)) {
             return entry.key;
         }
-        let code = ClaimCode::generate(&mut OsRng);
+        let code = OwnerKey::generate(registry.is_post_quantum(), &mut OsRng);
         match entry {
             Some(entry) => {
-                let cells = [(entry.code.clone(), code.to_text()), (entry.state.clone(), Zeroizing::new(state))];
+                let cells = [(entry.code.clone(), claim_text(&code)), (entry.state.clone(), Zeroizing::new(state))];
                 self.replaced_cells.extend(cells);
             }
             None => {
                 if self.width.is_none() && self.entries.is_empty() && self.new_rows.is_empty() {
                     self.append(["title", "code", "state"]);
                 }
-                self.append([&row.written, &code.to_text(), &state]);
+                self.append([&row.written, &claim_text(&code), &state]);
             }
         }
         code.public()

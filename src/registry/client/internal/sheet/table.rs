@@ -100,7 +100,7 @@ pub(super) fn is_named(text: &str, names: &[&str]) -> bool {
 }
 
 fn is_key_or_code(text: &str) -> bool {
-    public_key::has_prefix(text) || text.starts_with("torrens-claim:")
+    public_key::has_prefix(text) || ["torrens-claim:", "torrens-pq-claim:"].iter().any(|it| text.starts_with(it))
 }
 
 fn is_likely_data(record: &Record<'_>) -> bool {

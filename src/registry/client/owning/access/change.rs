@@ -54,6 +54,8 @@ pub struct Notes {
     pub missing_from_crl: Vec<String>,
     /// `lock` or `recovery`, if the request named such keys and the title now has none.
     pub missing_parties: Vec<&'static str>,
+    /// Whether the title gets its first post-quantum key, so that releases up to 0.1.2 no longer work with it.
+    pub needs_upgrade: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
@@ -83,6 +85,7 @@ impl Change {
             ended_requests: before.pending.iter().filter(|it| !stays(it)).cloned().collect(),
             possible_alias_targets: possible_alias_targets(before, after),
             history_has_gaps,
+            needs_upgrade: after.has_post_quantum_key() && !before.has_post_quantum_key(),
             ..Notes::default()
         };
         Self { added: after.entries(&difference.added), removed, surviving, written, notes, ..Self::default() }

@@ -191,6 +191,10 @@ impl AccessList {
         access
     }
 
+    pub(super) fn has_post_quantum_key(&self) -> bool {
+        self.protection.has_post_quantum_key() || self.title.offered_to.is_some_and(|key| key.is_post_quantum())
+    }
+
     /// Fails if the cluster does not yet accept the requests that `option` needs.
     pub fn require_access_control(&self, option: &str) -> Result<(), Error> {
         match self.version {

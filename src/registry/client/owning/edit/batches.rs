@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits::MAX_OPERATION;
+use crate::limits::{MAX_OPERATION, MAX_STAGED_PARTS, MAX_STAGED_UPDATE};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::staged::size;
 use torrens_zone::name::Name;
@@ -10,16 +10,20 @@ use torrens_zone::rrset::Rtype;
 
 /// Bytes of encoded changes that fit in one operation, next to its header and signatures.
 pub(crate) const ONE_OPERATION: usize = MAX_OPERATION - 2048;
-/// Bytes of encoded changes in a batch. Half of the maximum leaves the replicas time for other titles in between.
-const BATCH: usize = ONE_OPERATION / 2;
 
 pub fn fits_one_operation(changes: &[RecordChange]) -> bool {
     size(changes) <= ONE_OPERATION
 }
 
+/// The bytes of changes in a staged update, if one operation holds `capacity`. Its parts may be only half full.
+pub(super) fn staged_capacity(capacity: usize) -> usize {
+    MAX_STAGED_UPDATE.min(capacity.saturating_sub(2048) / 2 * MAX_STAGED_PARTS)
+}
+
 /// Splits changes into batches, keeping those at one owner name together so that a CNAME can replace other records.
-pub(super) fn divide(changes: Vec<RecordChange>) -> Vec<Vec<RecordChange>> {
-    if fits_one_operation(&changes) {
+/// A batch takes half of an operation's `capacity`, which leaves the replicas time for other titles in between.
+pub(super) fn divide(changes: Vec<RecordChange>, capacity: usize) -> Vec<Vec<RecordChange>> {
+    if size(&changes) <= capacity {
         return if changes.is_empty() { Vec::new() } else { vec![changes] };
     }
     let mut by_name: BTreeMap<Name, Vec<RecordChange>> = BTreeMap::new();
@@ -38,7 +42,7 @@ pub(super) fn divide(changes: Vec<RecordChange>) -> Vec<Vec<RecordChange>> {
         let bytes = size(&group);
         filled += bytes;
         match batches.last_mut() {
-            Some(batch) if filled <= BATCH => batch.extend(group),
+            Some(batch) if filled <= capacity / 2 => batch.extend(group),
             _ => {
                 batches.push(group);
                 filled = bytes;
@@ -67,8 +71,8 @@ mod tests {
         let delete = |(host, rtype)| change(&(Name::parse(host, Some(&title)).unwrap(), rtype), None);
         let changes: Vec<RecordChange> = puts.chain([("z", Rtype::A), ("h999", Rtype::CNAME)].map(delete)).collect();
         assert!(!fits_one_operation(&changes));
-        let batches = divide(changes.clone());
-        assert!(batches.len() > 2 && batches.iter().all(|batch| size(batch) <= BATCH));
+        let batches = divide(changes.clone(), ONE_OPERATION);
+        assert!(batches.len() > 2 && batches.iter().all(|batch| size(batch) <= ONE_OPERATION / 2));
         assert!(batches.windows(2).all(|pair| pair[0].last().unwrap().name() != pair[1][0].name()));
         let mut all = batches.concat();
         let order = [0, 3, all.len() - 1].map(|at| all[at].name().to_string());

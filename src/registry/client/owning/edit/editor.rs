@@ -76,6 +76,8 @@ pub struct Options {
     pub restores: bool,
     /// If it covers one of the changes, [`Plan::before`] must be complete.
     pub withdrawal: Withdrawal,
+    /// The bytes that post-quantum signers add to each request. The loop reads this again after each plan.
+    pub signature_overhead: usize,
 }
 
 /// What an editor concludes from one read.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use rand_core::{OsRng, RngCore};
 
 use super::attempts::{Attempts, Intent, backoff, deletes_cut, size};
-use super::batches::{self, ONE_OPERATION, fits_one_operation};
+use super::batches::{self, ONE_OPERATION, fits_one_operation, staged_capacity};
 use super::editor::{Editor, Ended, Options, Plan, Reading};
 use super::records::removed;
 use super::staging::Parts;
 use super::{Applied, EditError};
 use crate::connecting::submit::Confirmation;
-use crate::limits::{MAX_OPERATION, MAX_STAGED_UPDATE, MAX_UPDATE_TRIES};
+use crate::limits::{MAX_OPERATION, MAX_UPDATE_TRIES};
 use crate::relying::keys::record::affects_keys;
 use crate::report::StatusReport;
 use crate::report::events::TitleEvent;
@@ -137,7 +137,8 @@ impl<E: Editor> Run<'_, E> {
     async fn divide(&mut self, plan: &Plan) -> Result<Vec<Vec<RecordChange>>, EditError> {
         let changes = plan.changes.as_slice();
         let bytes = staged::size(changes);
-        let limit = if bytes > ONE_OPERATION && self.can_stage().await? { MAX_STAGED_UPDATE } else { ONE_OPERATION };
+        let capacity = self.capacity();
+        let limit = if bytes > capacity && self.can_stage().await? { staged_capacity(capacity) } else { capacity };
         // A removal can fit although the RRsets that it leaves do not.
         if bytes <= limit
             || self.editor.endorsement().is_some()
@@ -145,10 +146,15 @@ impl<E: Editor> Run<'_, E> {
         {
             Ok(vec![changes.to_vec()])
         } else if self.options.may_split && !self.options.is_draft {
-            Ok(batches::divide(changes.to_vec()))
+            Ok(batches::divide(changes.to_vec(), capacity))
         } else {
             Err(EditError::TooLarge { bytes, limit })
         }
+    }
+
+    /// The bytes of changes that fit in one operation beside its signatures.
+    fn capacity(&self) -> usize {
+        ONE_OPERATION.saturating_sub(self.editor.options().signature_overhead)
     }
 
     async fn can_stage(&self) -> Result<bool, EditError> {
@@ -178,7 +184,7 @@ impl<E: Editor> Run<'_, E> {
         let wanted = if is_routine { WITH_STRICT_SUCCESSION } else { WITH_ACCESS_CONTROL };
         self.attempts.version = self.client.protocol_version(wanted).await?;
         let can_stage = !is_routine && self.can_stage().await?;
-        self.attempts.max_bytes = if can_stage { MAX_STAGED_UPDATE } else { ONE_OPERATION };
+        self.attempts.max_bytes = if can_stage { staged_capacity(self.capacity()) } else { self.capacity() };
         let delegates = title
             .protection
             .as_ref()
@@ -217,8 +223,9 @@ impl<E: Editor> Run<'_, E> {
         self.editor.approve(&operation).await?;
         let (client, title, valid_until) = (self.client, operation.title.clone(), operation.valid_until);
         let (needed, waits) = (Confirmation::of(&operation.action), is_last && self.options.waits_until_served);
-        let is_large =
-            matches!(&operation.action, Action::Set { changes } if changes.len() > 1 && !fits_one_operation(changes));
+        let is_large = size(&operation.action) > self.capacity()
+            && (AccessRequest::from_action(&operation.action).is_some()
+                || matches!(&operation.action, Action::Set { changes } if changes.len() > 1));
         let (request, submission) = if is_large && self.can_stage().await? {
             let (parts, commit) = self.parts.sign(operation, &*self.editor)?;
             for (index, part) in parts.iter().enumerate() {

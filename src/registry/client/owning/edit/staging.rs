@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::EditError;
 use super::editor::Editor;
-use crate::limits::MAX_STAGED_UPDATE;
+use crate::limits::{MAX_OPERATION, MAX_STAGED_UPDATE};
 use crate::{Client, Submission};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
@@ -34,7 +34,7 @@ impl Parts {
     ) -> Result<(Vec<Request>, Request), E::Error> {
         let too_large = EditError::TooLarge { bytes: codec::encode(&operation.action).len(), limit: MAX_STAGED_UPDATE };
         let results = RefCell::new(Vec::new());
-        let requests = staged::split(operation, |part| {
+        let requests = staged::split_reserving(editor.options().signature_overhead, operation, |part| {
             let is_same =
                 |old: &&SignedOperation| old.operation.network == part.network && old.operation.action == part.action;
             let result = self.signed.iter().find(is_same).cloned().map_or_else(|| editor.sign(part), Ok);
@@ -46,6 +46,9 @@ impl Parts {
         // The commit names a version of the title, so it is never reused.
         self.signed.pop();
         let mut requests = requests.unwrap_or_default();
+        if let Some(request) = requests.iter().find(|request| request.len() > MAX_OPERATION) {
+            return Err(EditError::TooLarge { bytes: request.len(), limit: MAX_OPERATION }.into());
+        }
         let commit = requests.pop().ok_or(too_large)?;
         Ok((requests, commit))
     }

@@ -56,7 +56,7 @@ impl Draft {
         let Some((_, place)) = self.signers.iter_mut().find(|(signer, _)| *signer == public) else { return Ok(false) };
         let (signature, hardware) = key.sign(&self.operation.digest_to_sign(&signers).0, &about)?;
         *place = Some(signature);
-        self.hardware.retain(|known| known.key.identity() != public);
+        self.hardware.retain(|known| known.identity() != public);
         self.hardware.extend(hardware);
         Ok(true)
     }

@@ -11,10 +11,12 @@ use crate::report::terms::TermsReport;
 use crate::work::search;
 use crate::{Client, NotConfirmed, local_time};
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, Operation, Pass};
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::WITH_BEACONS;
+use torrens_registry::directory::rules::WITH_POST_QUANTUM_KEYS;
 use torrens_registry::directory::terms::OpenTo;
 use torrens_registry::directory::work::{paid, paid_by, to_be_paid};
 use torrens_zone::name::Name;
@@ -51,6 +53,14 @@ impl Owner<'_> {
         loop {
             // Not the title: to ask for a free name would tell the replicas which one is about to be taken.
             let status = self.client.status().await?.cluster;
+            // Replicas cannot say this of a sealed registration.
+            if status.body.rules < WITH_POST_QUANTUM_KEYS && self.signers().iter().any(PublicKey::is_post_quantum) {
+                let reason = format!(
+                    "post-quantum keys need protocol version {WITH_POST_QUANTUM_KEYS}: until the cluster has \
+                    activated it, use a key from `torrens key generate` without --post-quantum"
+                );
+                return Err(Error::refused("later-rules", reason));
+            }
             let place = (0, Digest::ZERO);
             let operation =
                 |action| self.with_validity(self.client.operation(zone, &self.name, place, status.agreed_time, action));

@@ -19,6 +19,7 @@ use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_PERSONAL_WITHDRAWALS};
 use torrens_registry::internal::LostCertificate;
 use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::post_quantum::signature_overhead;
 
 /// A change that nobody has signed yet.
 #[must_use = "a request does nothing until it is submitted"]
@@ -238,6 +239,7 @@ impl Owner<'_> {
             waits_until_served: true,
             restores: edit.restores(),
             withdrawal: edit.withdrawal(),
+            signature_overhead: signature_overhead(&self.signers()),
         }
     }
 

@@ -145,12 +145,14 @@ pub struct Chain<'a> {
     from: Option<Quorum>,
     empowered: Parties,
     is_anchored: bool,
+    /// Whether curve keys could have signed a link since the last anchor, or could sign the next.
+    is_exposed: bool,
 }
 
 impl<'a> Chain<'a> {
     /// `clusters` starts with the current one. Neither they nor the owners `from` may come from the replicas.
     pub fn new(title: &'a Name, clusters: &'a [Digest], from: Option<Quorum>) -> Self {
-        Self { title, clusters, from, empowered: Parties::default(), is_anchored: false }
+        Self { title, clusters, from, empowered: Parties::default(), is_anchored: false, is_exposed: false }
     }
 
     pub fn follow(&mut self, step: &Step) -> Result<Finding, InvalidStep> {
@@ -178,6 +180,10 @@ impl<'a> Chain<'a> {
             None if is_ours => decision.empower(&Parties::default()),
             None => Parties::default(),
         };
+        // Whoever breaks a curve can accept an offer to such a key, even a cancelled one.
+        let is_curve_offer = decision.kind == StepKind::Transfer && !operation.signer().is_post_quantum();
+        self.is_exposed = anchor.map_or(self.is_exposed || is_curve_offer, |from| !from.is_post_quantum())
+            || !self.empowered.0.iter().all(Quorum::is_post_quantum);
 
         let caveats = [
             (Caveat::NewChain, !is_linked),
@@ -194,6 +200,11 @@ impl<'a> Chain<'a> {
             empowered: self.empowered.clone(),
             caveats: caveats.into_iter().filter_map(|(caveat, applies)| applies.then_some(caveat)).collect(),
         })
+    }
+
+    /// Whether the chain from the trusted owners also holds against an attacker who can sign for every curve key.
+    pub fn is_post_quantum(&self) -> bool {
+        self.is_anchored && !self.is_exposed
     }
 
     /// Whether the steps so far empower exactly these owners, and do so from the trusted ones if any were given.

@@ -42,6 +42,8 @@ pub struct DeedReport {
     pub keys: Parties,
     /// Whether the chain also leads to the stated lock and recovery keys.
     pub reaches_all_keys: bool,
+    /// Whether the chain also holds against an attacker who can compute every discrete logarithm.
+    pub post_quantum: bool,
     /// Unstable: always true in the result of [`Deed::verify`].
     #[doc(hidden)]
     pub reaches_owners: bool,
@@ -114,7 +116,8 @@ impl Deed {
         let keys = self.parties.0.clone();
         let reaches_owners = chain.reaches(keys.owners());
         let reaches_all_keys = reaches_owners && steps.last().is_some_and(|last| last.empowered == keys);
-        Ok(DeedReport { name, omitted: self.omitted, steps, keys, reaches_all_keys, reaches_owners })
+        let post_quantum = reaches_owners && chain.is_post_quantum();
+        Ok(DeedReport { name, omitted: self.omitted, steps, keys, reaches_all_keys, post_quantum, reaches_owners })
     }
 }
 

@@ -1,13 +1,18 @@
 use super::Kind;
 use crate::machine::{Executed, Machine, Snapshot};
+use torrens_core::internal::PostQuantumHalf;
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::WITH_POST_QUANTUM_KEYS;
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::registry_key::RegistryKeyChange;
 
 impl Kind for RegistryKeyChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
         let (key, configuration) = (self.key, machine.configuration());
-        if !key.is_usable() {
+        if key.is_post_quantum() && machine.rules.in_force() < WITH_POST_QUANTUM_KEYS {
+            return Err(format!("post-quantum keys need protocol version {WITH_POST_QUANTUM_KEYS}"));
+        }
+        if !key.is_usable() && !key.is_post_quantum() {
             return Err(format!("{key} is not a valid signing key: create one with `torrens key generate`"));
         }
         if !self.has_consent(&machine.core.network) {
@@ -18,6 +23,9 @@ impl Kind for RegistryKeyChange {
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         executed.rows.push(machine.directory.set_registry_key(self.key));
+        if let Some(half) = self.hardware.as_deref().and_then(PostQuantumHalf::of) {
+            executed.rows.push(machine.directory.set_invitation_key(self.key, half.ed25519));
+        }
         machine.configure(executed, |configuration| configuration.registry = self.key);
     }
 

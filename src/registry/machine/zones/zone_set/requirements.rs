@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use crate::limits::MAX_PREVIEWED_IMPORT_LINES;
-use torrens_registry::directory::rules::{WITH_EXACT_IMPORTS, WITH_PORTABLE_RECORDS, WITH_RDATA_CASE};
+use torrens_registry::directory::rules::{
+    WITH_EXACT_IMPORTS, WITH_PORTABLE_RECORDS, WITH_POST_QUANTUM_KEYS, WITH_RDATA_CASE,
+};
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::zones::content::decode;
 use torrens_registry::internal::Safeguards;
+use torrens_registry::internal::post_quantum::imports_post_quantum_key;
 use torrens_zone::internal::{Import, check_portable_zone};
 use torrens_zone::master::ZoneFile;
 use torrens_zone::prefix::Titles;
@@ -17,6 +20,7 @@ use torrens_zone::rrset::Rrset;
 #[derive(Clone, Default)]
 pub(crate) struct Requirements {
     has_uppercase: bool,
+    has_post_quantum_key: bool,
     unportable: Option<RecordsError>,
     /// For a zone of prefixes, its titles or the first reason to refuse it.
     import: Option<Arc<Result<Preview, String>>>,
@@ -31,6 +35,7 @@ impl Requirements {
         }
         Self {
             has_uppercase: file.records.values().any(Rrset::has_uppercase),
+            has_post_quantum_key: imports_post_quantum_key(&file),
             unportable: check_portable_zone(&file).err(),
             import,
         }
@@ -45,6 +50,9 @@ impl Requirements {
     pub fn check(&self, rules: u16) -> Result<(), String> {
         if self.has_uppercase && rules < WITH_RDATA_CASE {
             return Err(format!("upper-case names in record data need protocol version {WITH_RDATA_CASE}"));
+        }
+        if self.has_post_quantum_key && rules < WITH_POST_QUANTUM_KEYS {
+            return Err(format!("post-quantum owner keys need protocol version {WITH_POST_QUANTUM_KEYS}"));
         }
         self.titles(rules)?;
         match &self.unportable {

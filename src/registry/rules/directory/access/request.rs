@@ -130,14 +130,31 @@ impl Condition {
     }
 }
 
+/// Each record is `reserved` bytes shorter than usual.
+fn to_chunks(encoded: &[u8], reserved: usize) -> Vec<RecordChange> {
+    let put =
+        |chunk: &[u8]| RecordChange::Put { name: Name::root(), rrset: Rrset::new(Rtype(0), 0, vec![chunk.into()]) };
+    encoded.chunks(CHUNK.saturating_sub(reserved).max(1)).map(put).collect()
+}
+
+fn from_chunks(changes: &[RecordChange]) -> Option<Vec<u8>> {
+    let chunks = changes.iter().map(|change| match change {
+        RecordChange::Put { name, rrset } if name.is_root() => rrset.rdatas().first().map(Vec::as_slice),
+        _ => None,
+    });
+    Some(chunks.collect::<Option<Vec<_>>>()?.concat())
+}
+
+/// Divides an encoded request again, so that each staged part has `reserved` bytes for post-quantum signatures. With 0,
+/// it restores the usual form. Other changes stay as they are.
+pub(in crate::directory) fn rechunk(changes: Vec<RecordChange>, reserved: usize) -> Vec<RecordChange> {
+    from_chunks(&changes).map_or(changes, |encoded| to_chunks(&encoded, reserved))
+}
+
 impl AccessRequest {
     pub fn to_action(&self) -> Action {
         let Self::Stolen { protection, kept } = self else {
-            let put = |chunk: &[u8]| RecordChange::Put {
-                name: Name::root(),
-                rrset: Rrset::new(Rtype(0), 0, vec![chunk.into()]),
-            };
-            return Action::Set { changes: codec::encode(self).chunks(CHUNK).map(put).collect() };
+            return Action::Set { changes: to_chunks(&codec::encode(self), 0) };
         };
         let mut protection = protection.clone();
         let keys = [NOBODY].into_iter().chain(kept.iter().map(|id| PublicKey(id.0)));
@@ -148,13 +165,7 @@ impl AccessRequest {
     /// Returns `None` unless `action` is exactly what [`Self::to_action`] produces.
     pub fn from_action(action: &Action) -> Option<Self> {
         let request = match action {
-            Action::Set { changes } => {
-                let chunks = changes.iter().map(|change| match change {
-                    RecordChange::Put { name, rrset } if name.is_root() => rrset.rdatas().first().map(Vec::as_slice),
-                    _ => None,
-                });
-                codec::decode(&chunks.collect::<Option<Vec<_>>>()?.concat(), MAX_STAGED_UPDATE).ok()?
-            }
+            Action::Set { changes } => codec::decode(&from_chunks(changes)?, MAX_STAGED_UPDATE).ok()?,
             Action::Protect { protection } => {
                 let marker = protection.delegates.iter().position(|delegate| delegate.name.is_root())?;
                 let mut protection = protection.clone();

@@ -24,11 +24,11 @@ impl Step<'_> {
     pub(super) fn protect(&self, copy: &Protection, theft: Theft<'_>) -> Result<Change, Refusal> {
         let (title, operation, signers) = (self.title, self.verified.operation(), self.verified.signers());
         self.authorize(&operation.action)?;
-        copy.check_in(self.titles, &title.name)?;
+        copy.check_under(self.context.rules, self.titles, &title.name)?;
         let (current, recent) = (title.protected().protection, self.directory.recent(title));
         let merge = |is_whole| recent.merge((copy, signers), &current, operation.sequence, is_whole);
         let mut merged = merge(theft.is_some());
-        if merged.check_in(self.titles, &title.name).is_err() {
+        if merged.check_under(self.context.rules, self.titles, &title.name).is_err() {
             merged = Protection { delegates: merged.delegates, ..merge(true) };
         }
         let is_subset = |a: &Protection, b: &Protection| a.delegates.iter().all(|it| b.delegates.contains(it));

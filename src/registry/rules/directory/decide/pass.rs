@@ -10,6 +10,7 @@
 //! apex's MX records, whose owner would receive the zone's mail.
 
 use super::{Action, Directory, Operation, PublicKey, Refusal, Timestamp, ZoneRegistry};
+use crate::directory::frozen_text;
 use crate::directory::invitation::Invitation;
 use crate::directory::operation::Pass;
 use crate::directory::prefixes::reservation;
@@ -39,6 +40,11 @@ pub fn check(
     now: Timestamp,
     rules: u16,
 ) -> Result<Option<Used>, Refusal> {
+    // The deed keeps a registration for ever, and only the zone's limit on new titles pays for that.
+    let post_quantum = signers.iter().filter(|key| key.is_post_quantum()).count();
+    if post_quantum > 2 || post_quantum > 0 && signers.len() > 3 {
+        return Err(Rejection::UpdateTooLarge.because(frozen_text::TOO_MANY_REGISTRANTS));
+    }
     if signers.contains(&zone.registry) {
         return Ok(None);
     }
@@ -114,7 +120,8 @@ fn check_invitation(
     if !signers.contains(&invitation.key) {
         return Err(Refusal::InvitationMustSign);
     }
-    let (registry, network) = (&zone.registry, &operation.network);
+    let registry = &directory.invitation_key(&zone.registry).unwrap_or(zone.registry);
+    let network = &operation.network;
     let is_first_form = invitation.is_by(registry, network, &zone.apex);
     if is_first_form && directory.may_have_forgotten(invitation.until) {
         return Err(Rejection::VoidExpiry.because(

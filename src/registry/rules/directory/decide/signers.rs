@@ -258,7 +258,7 @@ pub(super) fn protect(
     effect: Effect,
     rules: u16,
 ) -> Result<Event, Refusal> {
-    protection.check_in(titles, &next.name)?;
+    protection.check_under(rules, titles, &next.name)?;
     let mut protected = next.protected();
     if !have_new_keys_signed {
         return Err(Refusal::NewKeysMustSign { name: next.name.clone() });

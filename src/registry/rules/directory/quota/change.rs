@@ -16,13 +16,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{Quota, TitleQuota, ZoneQuota};
 use crate::directory::refusal::Refusal;
-use crate::directory::rules::{Approvals, NotUpgraded, Rules};
+use crate::directory::rules::{Approvals, NotUpgraded, Rules, WITH_POST_QUANTUM_KEYS};
 use crate::directory::state::Directory;
 use crate::limits::MAX_UPGRADE;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::crypto::p256::HardwareKey;
+use torrens_core::internal::PostQuantumHalf;
 use torrens_core::rows::Row;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
@@ -134,6 +136,15 @@ impl TitleChange {
         let signature = registry.sign(&self.digest(network).0);
         SignedChange::Title(self, signature)
     }
+
+    /// Unstable: the encoded request, for either kind of key. A post-quantum key's further data follows the change.
+    #[doc(hidden)]
+    pub fn to_request(self, network: &Digest, sign: impl Fn(&[u8; 32]) -> (Signature, Option<HardwareKey>)) -> Vec<u8> {
+        let (signature, half) = sign(&self.digest(network).0);
+        let mut request = SignedChange::Title(self, signature).to_bytes();
+        request.extend(half.iter().flat_map(codec::encode));
+        request
+    }
 }
 
 impl SignedChange {
@@ -172,7 +183,7 @@ impl VerifiedChange {
         E: From<Refusal> + From<NotUpgraded>,
     {
         let encoded = bytes.strip_prefix(MARK).ok_or(Refusal::Malformed)?;
-        let signed: SignedChange = codec::decode(encoded, MAX_UPGRADE).map_err(|_| Refusal::Malformed)?;
+        let (signed, half) = decode(encoded, rules.in_force()).ok_or(Refusal::Malformed)?;
         let (SignedChange::Zone(ZoneChange { quota, .. }, _) | SignedChange::Title(TitleChange { quota, .. }, _)) =
             &signed;
         quota.check().map_err(|_| Refusal::Malformed)?;
@@ -182,7 +193,12 @@ impl VerifiedChange {
             }
             SignedChange::Title(change, signature) => {
                 let zone = directory.zone_of_title(&change.title).ok_or_else(|| outside(directory, &change.title))?;
-                if !zone.registry.verify(&change.digest(&rules.network()).0, signature) {
+                let message = change.digest(&rules.network()).0;
+                let is_valid = match half {
+                    Some(half) => half.identity() == zone.registry && half.verify(&message, signature),
+                    None => zone.registry.verify(&message, signature),
+                };
+                if !is_valid {
                     return Err(Refusal::BadSignature { signer: zone.registry }.into());
                 }
             }
@@ -205,6 +221,16 @@ impl VerifiedChange {
             SignedChange::Title(change, _) => &change.title,
         }
     }
+}
+
+/// The change, and the further data of a post-quantum registry key.
+fn decode(encoded: &[u8], rules: u16) -> Option<(SignedChange, Option<HardwareKey>)> {
+    if let Ok(signed) = codec::decode(encoded, MAX_UPGRADE) {
+        return Some((signed, None));
+    }
+    let (signed, half) = codec::decode(encoded, MAX_UPGRADE).ok()?;
+    let is_allowed = rules >= WITH_POST_QUANTUM_KEYS && matches!(signed, SignedChange::Title(..));
+    (is_allowed && PostQuantumHalf::of(&half).is_some()).then_some((signed, Some(half)))
 }
 
 fn outside(directory: &Directory, name: &Name) -> Refusal {

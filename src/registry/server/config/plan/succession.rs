@@ -14,6 +14,7 @@ use torrens_ceremony::{Card, Plan, addresses};
 use torrens_client::Cluster;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::rows::Table;
 use torrens_core::text;
 use torrens_core::time::Timestamp;
 use torrens_machine::inheritance::{Inheritance, Predecessor, founding_zones};
@@ -21,6 +22,7 @@ use torrens_machine::internal::{Handover, Replay, SplitState, StateHeader};
 use torrens_machine::storage::signed_state::{SignedState, StateError, Tables};
 use torrens_registry::directory::rules::{WITH_PROPOSALS, WITH_SUCCESSOR_HANDOVER};
 use torrens_registry::governance::epochs::HeadKeyChain;
+use torrens_registry::internal::post_quantum::{INVITATION_KEY_ROW, is_owner_key};
 use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_registry::protocol::progress::Progress;
 use torrens_runtime::internal::catch_panic;
@@ -57,7 +59,7 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     let members: Vec<Card> = written.member.iter().enumerate().map(card).collect::<Result<_, _>>()?;
     addresses::check_cluster(&members)?;
     let committee = structure::parse_located(&written.structure).map_err(|(_, cause)| format!("structure: {cause}"))?;
-    let registry = PublicKey::parse(&written.registry).filter(PublicKey::is_usable);
+    let registry = PublicKey::parse(&written.registry).filter(|key| is_owner_key(key, written.rules));
     let registry = registry.ok_or("registry: invalid public key")?;
     let (predecessor, root, head_keys) = (cluster_of(&state)?, *state.root(), state.head_keys());
     let (header, tables) = state.into_parts();
@@ -73,6 +75,11 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     }
     let mut zones = founding_zones(&header.genesis, &tables, time).map_err(|error| error.to_string())?;
     policy::check_algorithms(&zones, &committee, written.rules)?;
+    // Invitations need the key's Ed25519 half, which only a proposal records.
+    let mut meta = tables.get(&Table::Meta).into_iter().flatten();
+    if registry.is_post_quantum() && !meta.any(|(key, row)| key == INVITATION_KEY_ROW && row.starts_with(&registry.0)) {
+        return Err("registry: use the predecessor's key or an Ed25519 key, and replace it by proposal later".into());
+    }
     let handover = (written.rules >= WITH_SUCCESSOR_HANDOVER)
         .then(|| Handover::new(&header.genesis, &tables, time, |old| returning(old, &predecessor, &members)));
     let handover = handover.transpose().map_err(|error| error.to_string())?;

@@ -111,7 +111,7 @@ const REGISTRATION = {
  */
 export function registration(title, openTo, cluster) {
   const [needs, option] = REGISTRATION[openTo];
-  return draw([...trust(cluster), ["Generate a key", "torrens key generate --out my.key"], [`Register the name with that key${needs}`, `torrens title register ${domain(title)} --key my.key${option}`]]);
+  return draw([...trust(cluster), ["Generate a key", "torrens key generate --post-quantum --out my.key"], [`Register the name with that key${needs}`, `torrens title register ${domain(title)} --key my.key${option}`]]);
 }
 
 /** @param {string} id */

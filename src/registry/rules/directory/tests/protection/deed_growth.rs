@@ -14,7 +14,7 @@ use crate::limits::{
     MAX_SIGNATURES, MAX_STEP_WITHOUT_GRANTS, STEP_INTERVAL_MS,
 };
 use torrens_core::codec;
-use torrens_core::crypto::p256::{Assertion, HardwareKey, Point};
+use torrens_core::internal::{POST_QUANTUM_BYTES, PostQuantumKey};
 use torrens_core::rows::Table;
 
 const THIEF: u8 = 9;
@@ -159,8 +159,9 @@ fn the_largest_step_without_grants_is_within_its_limit() {
             ..next(&genesis(), ALICE, action)
         };
         let signers = Vec::from_iter((0..MAX_SIGNATURES as u8).map(key));
-        let assertion = Assertion { authenticator: vec![0; MAX_AUTHENTICATOR_DATA], client: vec![0; MAX_CLIENT_DATA] };
-        let hardware = vec![HardwareKey { key: Point([0; 64]), assertion: Some(assertion) }; MAX_SIGNATURES];
+        // No hardware key's entry is as large.
+        const { assert!(128 + MAX_AUTHENTICATOR_DATA + MAX_CLIENT_DATA < POST_QUANTUM_BYTES) };
+        let hardware = vec![PostQuantumKey::from_secret(&[0; 32]).sign(&[0; 32]).1; MAX_SIGNATURES];
         SignedOperation { hardware, ..operation.sign_by_all(&Vec::from_iter(&signers)).unwrap() }.to_bytes()
     };
     let result = Parties(std::array::from_fn(|_| Quorum::from(&keys)));
