@@ -115,9 +115,7 @@ impl<H: Host> Replica<H> {
             last.take_if(|block| !self.backpressure.lag.admits(from, block.len()));
         }
         self.pacer.answer_window(from).set_awaited(self.backpressure.awaited().contains(from));
-        if self.backpressure.lag.is_behind(from) {
-            self.pacer.answer_window(from).note_behind();
-        }
+        self.pacer.answer_window(from).set_behind(self.backpressure.lag.is_behind(from));
         let allowed = self.pacer.open_answer(from, above);
         let was_shortened = self.shorten(&mut answer, above, allowed);
         self.pacer.answer_window(from).answered(was_shortened);

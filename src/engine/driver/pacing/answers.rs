@@ -10,6 +10,8 @@ use crate::limits::{ANSWER_TICKS, FIRST_ANSWER_ROUNDS, FIRST_CATCH_UP_ROUNDS, MI
 /// It counts rounds, because the sizes of stored blocks are unknown when an answer is planned.
 pub(crate) struct AnswerWindow {
     rounds: usize,
+    /// A further limit while the peer reports being behind.
+    catch_up_rounds: Option<usize>,
     last: Option<Answer>,
     is_new_link: bool,
     is_awaited: bool,
@@ -26,7 +28,7 @@ struct Answer {
 
 impl Default for AnswerWindow {
     fn default() -> Self {
-        Self { rounds: usize::MAX, last: None, is_new_link: false, is_awaited: false }
+        Self { rounds: usize::MAX, catch_up_rounds: None, last: None, is_new_link: false, is_awaited: false }
     }
 }
 
@@ -36,6 +38,9 @@ impl AnswerWindow {
         let is_new_link = std::mem::take(&mut self.is_new_link);
         if let Some(last) = self.last.take_if(|last| is_new_link || above != last.above) {
             let took = tick - last.tick;
+            if took < ANSWER_TICKS.end && above > last.above {
+                self.catch_up_rounds = self.catch_up_rounds.map(|rounds| rounds.saturating_mul(2));
+            }
             if is_new_link && above <= last.above {
                 self.rounds = (self.rounds / 2).clamp(MIN_ANSWER_ROUNDS, FIRST_ANSWER_ROUNDS);
             } else if last.was_shortened && took >= ANSWER_TICKS.end {
@@ -45,7 +50,7 @@ impl AnswerWindow {
             }
         }
         self.last.get_or_insert(Answer { above, tick, was_shortened: false });
-        self.rounds
+        self.rounds.min(self.catch_up_rounds.unwrap_or(usize::MAX))
     }
 
     /// Answers start small when this replica begins to wait for the peer, and are full again after the wait.
@@ -55,16 +60,15 @@ impl AnswerWindow {
         }
     }
 
-    /// Handles a peer that reports being behind. Blocks that are still queued for it often make most of a full answer
-    /// redundant, so its answers also start small.
-    pub fn note_behind(&mut self) {
-        if self.rounds == usize::MAX {
-            self.rounds = FIRST_CATCH_UP_ROUNDS;
-        }
+    /// Blocks that are still queued for a peer that is behind often make most of a full answer redundant, so its answers
+    /// also start small. That limit never shrinks, and grows over any round trip that a link can have.
+    pub fn set_behind(&mut self, is_behind: bool) {
+        self.catch_up_rounds = is_behind.then(|| self.catch_up_rounds.unwrap_or(FIRST_CATCH_UP_ROUNDS));
     }
 
     pub fn answered(&mut self, was_shortened: bool) {
-        self.last.iter_mut().for_each(|last| last.was_shortened |= was_shortened);
+        let is_by_window = was_shortened && self.catch_up_rounds.is_none_or(|rounds| self.rounds <= rounds);
+        self.last.iter_mut().for_each(|last| last.was_shortened |= is_by_window);
     }
 
     /// Handles a new link. The last answer may have been too large for the old one.
@@ -95,16 +99,19 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_a_fast_peer_that_is_behind_soon_grow_again() {
+    fn answers_to_a_distant_peer_that_is_behind_soon_grow_again() {
         let mut window = AnswerWindow::default();
         let mut reached = 0;
         for doublings in 0..8 {
-            window.note_behind();
-            let rounds = window.open(reached, 0);
+            window.set_behind(true);
+            // The handshake's timeout allows a round trip of 1.7 s.
+            let rounds = window.open(reached, 7 * doublings);
             assert_eq!(rounds, FIRST_CATCH_UP_ROUNDS << doublings);
             window.answered(true);
             reached += rounds as u64;
         }
+        window.set_behind(false);
+        assert_eq!(window.open(reached, 1000), usize::MAX);
     }
 
     #[test]

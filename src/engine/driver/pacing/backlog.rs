@@ -2,8 +2,7 @@
 
 use super::probe::{Mark, Probes};
 use crate::limits::{
-    FETCH_PATIENCE_SPAN, FULL_ANSWER_TICKS, MAX_DISTANCE_TICKS, MAX_ECHO_TICKS, SLOW_ANSWER_TICKS,
-    SLOWEST_BYTES_PER_TICK,
+    FETCH_PATIENCE_SPAN, MAX_DISTANCE_TICKS, MAX_ECHO_TICKS, SLOW_ANSWER_TICKS, SLOWEST_BYTES_PER_TICK,
 };
 
 #[derive(Default)]
@@ -79,14 +78,6 @@ impl Backlog {
     pub fn patience(&self, tick: u64) -> u64 {
         let (patience, until) = self.patience;
         if tick < until { patience } else { 0 }
-    }
-
-    /// The same for a range. Its answer can be full however short the last ones were, and copies of it would share the link.
-    pub fn range_patience(&self, tick: u64) -> u64 {
-        match self.patience(tick) {
-            0 => 0,
-            patience => patience.max(FULL_ANSWER_TICKS),
-        }
     }
 
     /// The tick of the peer's last message, unless everything that it had queued at tick `queued` has arrived.

@@ -8,6 +8,7 @@
 //! A request on a [slow](super::backlog) link therefore also waits for what the other links are delivering. It covers one
 //! gap in one author's chain, so that the links fetch different blocks, and slow links take turns with ranges.
 //! Each wait is bounded by the delay of the link to the peer that is asked, however slowly a Byzantine peer sends.
+//! Only a peer whose last answer had a new block gets [`FULL_ANSWER_TICKS`] for its next range.
 //!
 //! A second peer is asked when these waits end, even if the first is still answering, because a slow peer looks like
 //! one that trickles data on purpose. Until a link has been measured, only the fixed waits apply, so a catch-up begins
@@ -18,8 +19,8 @@ use std::collections::{BTreeMap, VecDeque};
 use super::probe::{Mark, Probes};
 use super::{Link, Pacer};
 use crate::limits::{
-    FETCH_HEDGE_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH, MAX_FETCH_COST, MAX_FETCH_WAIT_TICKS,
-    RANGE_HEDGE_TICKS, SLOW_ANSWER_TICKS,
+    FETCH_HEDGE_TICKS, FULL_ANSWER_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH, MAX_FETCH_COST,
+    MAX_FETCH_WAIT_TICKS, RANGE_HEDGE_TICKS, SLOW_ANSWER_TICKS,
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
@@ -49,6 +50,8 @@ pub(super) struct Fetches {
     /// Oldest first.
     unanswered: VecDeque<Request>,
     deferred: BTreeMap<Wanted, Deferred>,
+    /// Whether the last answer had a new block, and no later request has been ignored.
+    was_useful: bool,
     /// The tick at which deferred requests last left.
     last_turn: u64,
     /// A mark behind the answers to the last request for a closed epoch. Their number varies, so they are not counted.
@@ -103,7 +106,9 @@ impl Fetches {
 
     /// Forgets the requests that the peer has ignored or never received.
     pub fn forget_unanswered(&mut self, probes: &Probes) {
+        let before = self.unanswered.len();
         self.unanswered.retain(|request| !probes.has_passed(request.mark));
+        self.was_useful &= self.unanswered.len() == before;
     }
 }
 
@@ -201,7 +206,7 @@ impl Pacer {
             _ => tick,
         };
         let mark = if is_prompt { Mark::default() } else { link.probes.mark() };
-        let patience = if refs.is_empty() { link.backlog.range_patience(tick) } else { 0 };
+        let patience = if refs.is_empty() { link.backlog.patience(tick) } else { 0 };
         for wanted in wanted {
             let new = Deferred {
                 goal,
@@ -268,14 +273,18 @@ impl Pacer {
     fn awaits_other_links(&self, peer: ReplicaId, wanted: Wanted, deferred: &Deferred) -> bool {
         let patience = self.links[&peer].backlog.patience(self.tick).max(deferred.patience);
         let is_recent = |tick: u64| self.tick < tick + patience;
-        let is_delivering = |link: &Link| {
-            let overlaps = |request: &&Request| wanted == Wanted::Range || request.wanted == [Wanted::Range];
-            link.fetches.unanswered.iter().filter(overlaps).any(|request| is_recent(request.tick))
-                || link.backlog.heard_while_delivering(deferred.since).is_some_and(is_recent)
-        };
-        let others = || self.links.iter().filter(|(other, _)| **other != peer).map(|(_, link)| link);
+        let overlaps = |request: &&Request| wanted == Wanted::Range || request.wanted == [Wanted::Range];
         let since = deferred.since.max(deferred.yielded.1);
+        let is_answering = |link: &Link| {
+            // The answer to a range can be full however short the last ones were, and a copy of it would share the link.
+            let is_earned = wanted == Wanted::Range && patience > 0 && link.fetches.was_useful;
+            let ticks = if is_earned { patience.max(FULL_ANSWER_TICKS) } else { patience };
+            link.fetches.unanswered.iter().filter(overlaps).any(|request| self.tick < request.tick.min(since) + ticks)
+        };
+        let is_delivering = |link: &Link| link.backlog.heard_while_delivering(deferred.since).is_some_and(is_recent);
+        let others = || self.links.iter().filter(|(other, _)| **other != peer).map(|(_, link)| link);
         deferred.rival.is_some_and(is_recent) && others().any(|link| link.asked_at(wanted).is_some())
+            || others().any(is_answering)
             || is_recent(since) && others().any(is_delivering)
     }
 
@@ -286,6 +295,7 @@ impl Pacer {
         }
         let (tick, Link { fetches, backlog, .. }) = (self.tick, self.link(peer));
         let Some(request) = fetches.unanswered.pop_front() else { return false };
+        fetches.was_useful = has_new_block;
         backlog.answered(tick);
         let is_slow = backlog.patience(tick) > 0 && request.tick + SLOW_ANSWER_TICKS <= tick;
         // Named requests are more precise, so a range waits while they keep a slow link busy, for at most

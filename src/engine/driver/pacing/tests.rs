@@ -104,6 +104,19 @@ fn a_trickling_peer_delays_a_request_by_twice_the_delay_of_its_link() {
 }
 
 #[test]
+fn a_peer_that_has_supplied_blocks_gets_the_time_for_a_full_answer() {
+    for (has_new_block, wait) in [(true, crate::limits::FULL_ANSWER_TICKS), (false, 12)] {
+        let pacer = &mut Pacer::default();
+        delay(pacer, SLOW, 6, 1 << 20);
+        assert!(pacer.fetch(FAST, &[], 0, None, Urgency::Dropped).is_some());
+        pacer.answered(FAST, has_new_block);
+        assert!(pacer.fetch(FAST, &[], 0, None, Urgency::Dropped).is_some());
+        assert!(pacer.fetch(SLOW, &[], 0, None, Urgency::First).is_none());
+        assert_eq!(ticks_until(pacer, SLOW, is_released), Some(wait));
+    }
+}
+
+#[test]
 fn a_slow_link_skips_a_block_that_another_peer_is_sending_only_once() {
     let pacer = &mut Pacer::default();
     let chain = [5, 6, 7].map(|round| BlockRef { round, ..BLOCK });

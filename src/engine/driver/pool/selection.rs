@@ -56,6 +56,7 @@ use crate::limits::{
     LARGE_OPERATION, MAX_HOLDING_BYTES, MAX_OPERATION, MAX_SEALED_PER_BLOCK, REPROPOSE_ROUNDS, WAITING_REQUEST_BYTES,
 };
 use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::POST_QUANTUM_BYTES;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::time::Timestamp;
 
@@ -151,8 +152,9 @@ impl<P: Placement> Pool<P> {
             }
             // A waiting large request holds back its successors. It also holds back all other large requests, or the largest
             // would starve.
-            // On the link of an awaited peer, signatures take as long as other bytes.
-            let is_large = waiting.is_large || self.is_throttled && waiting.bytes.len() >= LARGE_OPERATION;
+            // On the link of an awaited peer, signatures take as long as other bytes. A rescue can need three signers.
+            let has_many_signers = waiting.bytes.len() >= LARGE_OPERATION + 3 * POST_QUANTUM_BYTES;
+            let is_large = waiting.is_large || self.is_throttled && has_many_signers;
             let is_large = is_large && P::PACES_LARGE_REQUESTS && place.is_some();
             let waits = is_large && (self.large_due.is_some() || waiting.bytes.len() > self.large_credit);
             if waits || last_left == Some(*turn) {
