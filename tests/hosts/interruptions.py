@@ -47,7 +47,8 @@ class Scenario(Site):
     def __init__(
         self, lab: Lab, image: Path, algorithm: str, containers: contextlib.ExitStack, releases: Mapping[str, Path]
     ) -> None:
-        super().__init__(lab, algorithm)
+        # The earlier release cannot read a P-384 root.
+        super().__init__(lab, algorithm, "p256")
         self.host = containers.enter_context(Workstation(lab, image, "systemd-resolved", "laptop"))
         self.release = releases["680fe25b"]
         self.before: set[str] = set()
@@ -101,7 +102,7 @@ class Scenario(Site):
     def migrate(self) -> None:
         def prepare() -> None:
             self.host.run("cp /srv/release /usr/local/bin/earlier")
-            self.host.run(self.command.replace("torrens", "earlier", 1))
+            self.host.run(self.released_command().replace("torrens", "earlier", 1))
             self.host.run("ln -f /usr/local/bin/torrens /usr/local/bin/earlier")
 
         self.interrupt(f"{INSTALL} --migrate --yes", prepare, True)

@@ -36,6 +36,10 @@ class Site:
         self.command = f"{INSTALL} {url} --fingerprint '{self.cluster.fingerprint()}'"
         self.start_resolver("upstream", CLIENT.address, UPSTREAM.records[0])
 
+    def released_command(self) -> str:
+        """The installation command for an earlier release."""
+        return self.command.replace(self.cluster.fingerprint(), self.cluster.fingerprint(is_for_release=True))
+
     def start_resolver(self, name: str, address: str, answer: str, *more: str) -> None:
         """Its TTL is long, so that a stale cache shows."""
         options = ["-C/dev/null", "--no-resolv", "--no-hosts", "--local=/#/", "--log-queries", "--local-ttl=3600"]

@@ -178,9 +178,8 @@ class Scenario(Site):
             equal(host.addresses(f"{NAME}.lan"), set(), "what a program with the old search list would get")
 
     def upgrade(self) -> None:
-        command = self.command.replace(self.cluster.fingerprint(), self.cluster.fingerprint(is_for_release=True))
         for host in self.upgraded:
-            host.join_and_upgrade(command)
+            host.join_and_upgrade(self.released_command())
             self.check_works(host)
         operators.roll_issuer(self.cluster)
         second_root = operators.add_root(self.cluster, "same-zones")
