@@ -79,8 +79,8 @@ impl Kind for RollKeyTo {
             if algorithm == ZoneAlgorithm::EcdsaP384Sha384 {
                 preview.note("This helps only resolvers that trust the zone's own anchor, unless the parent's keys are as strong.");
                 preview.note(
-                    "First upgrade `torrens` to 0.1.3 or later on joined machines and other clients: earlier releases cannot \
-                     verify this algorithm.",
+                    "First upgrade `torrens` to 0.1.3 or later on joined machines and other clients: earlier releases then no \
+                     longer know the zone, so their key lookups, and the logins that depend on them, fail.",
                 );
             }
             if algorithm != ZoneAlgorithm::Ed25519 {
