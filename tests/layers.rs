@@ -71,8 +71,8 @@ const TRUSTED: &[(&str, &str)] = &[
     (
         "engine/core",
         "aws-lc-rs base16ct base64ct blake3 blst blstrs crypto-bigint crypto-primes curve25519-dalek data-encoding \
-         ed25519-dalek fiat-crypto frost-core frost-ed25519 group p256 p384 pairing pem-rfc7468 postcard primefield \
-         prometheus-client rand_chacha rand_core ring serde sha2 thiserror threshold_crypto tiny-keccak \
+         ed25519-dalek fiat-crypto frost-core frost-ed25519 group ml-dsa p256 p384 pairing pem-rfc7468 postcard \
+         primefield prometheus-client rand_chacha rand_core ring serde sha2 thiserror threshold_crypto tiny-keccak \
          torrens-powers zeroize",
     ),
     ("engine/order", "data-encoding postcard rand_chacha rand_core serde thiserror torrens-core"),

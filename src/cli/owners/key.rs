@@ -81,7 +81,8 @@ impl Command {
                     );
                 }
                 let advice = "Anyone who has it controls its names, so keep it secret and back it up.";
-                Ok(created(key.public(), &out, &format!("Wrote the private key to {}. {advice}", out.display())))
+                let kind = if post_quantum { "It is post-quantum. " } else { "" };
+                Ok(created(key.public(), &out, &format!("Wrote the private key to {}. {kind}{advice}", out.display())))
             }
             Self::Passkey(args) => args.run(),
             Self::Show { file, checksum } => {
