@@ -26,7 +26,7 @@ const CHANGE: &str = "torrens network change";
 const SUBMIT: &str = "torrens proposal submit";
 
 /// The prefix, a command that prints such a token, and one that reads it. `$1` is the previous row's token.
-const KINDS: [(&str, &str, &str); 26] = [
+const KINDS: [(&str, &str, &str); 27] = [
     ("ed25519:", "torrens key show b.key", TRANSFER),
     ("torrens-key:", "torrens key show b.key --checksum", TRANSFER),
     (
@@ -42,6 +42,11 @@ const KINDS: [(&str, &str, &str); 26] = [
     (
         "torrens-claim:",
         "cat \"$CARGO_MANIFEST_DIR/tests/fuzz/corpus/text_file/codes\"",
+        "torrens title accept a.names.example --key b.key --dry-run --code",
+    ),
+    (
+        "torrens-pq-claim:",
+        "echo torrens-pq-claim:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE",
         "torrens title accept a.names.example --key b.key --dry-run --code",
     ),
     ("torrens-pin:", "torrens key pin a.names.example", LOOKUP),
