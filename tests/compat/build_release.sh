@@ -21,6 +21,8 @@ if [ ! -x "$binary" ]; then
   mkdir -p "$target/compat/$commit"
   exec 9>"$target/compat/lock"
   flock 9
+  # Another caller may have built it meanwhile.
+  [ ! -x "$binary" ] || { rmdir "$source" && echo "$binary" && exit; }
   trap 'rm -rf "$source"' EXIT
   git archive "$commit" | tar -x -m -C "$source"
 
