@@ -29,7 +29,7 @@ unpack_rocksdb() {
 cross() {
   use_toolchain aarch64 rust=1.96.0 rust-src=1.96.0
   unpack_rocksdb
-  RUSTC_BOOTSTRAP=1 ROCKSDB_LIB_DIR=$sysroot/link BINDGEN_EXTRA_CLANG_ARGS=-I/usr/aarch64-linux-gnu/include \
+  ROCKSDB_LIB_DIR=$sysroot/link BINDGEN_EXTRA_CLANG_ARGS=-I/usr/aarch64-linux-gnu/include \
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS=-Clink-arg=-Wl,-rpath-link,/usr/aarch64-linux-gnu/lib:$libraries \
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64 \

@@ -16,6 +16,7 @@ use_toolchain() {
     touch "$prefix/ready"
   fi
   export PATH=$prefix/bin:$PATH CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=cc
+  export RUSTC_BOOTSTRAP=1 RUSTC_WORKSPACE_WRAPPER=$PWD/tests/platforms/older-rustc.sh
 }
 
 # Runs a command as root of a new user namespace. It has only a loopback interface, and leaves no process behind.
