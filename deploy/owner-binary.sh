@@ -17,7 +17,12 @@ flags=(
   "--remap-path-prefix=$(rustc --print sysroot)/lib/rustlib/src/rust=/rustc/$compiler"
 )
 cargo fetch --locked --target "$host"
-for registry in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*; do flags+=("--remap-path-prefix=$registry=/crates"); done
+# AWS-LC's error messages have the paths of its C sources.
+export CC_SHELL_ESCAPED_FLAGS=1 CFLAGS=
+for registry in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*; do
+  flags+=("--remap-path-prefix=$registry=/crates")
+  CFLAGS+=" -ffile-prefix-map=${registry@Q}=/crates"
+done
 
 # --target keeps the flags away from procedural macros, which cannot be linked statically.
 CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}") CARGO_INCREMENTAL=0 \
