@@ -3,6 +3,7 @@
 mod forgeries;
 mod impostors;
 mod members;
+mod post_quantum;
 mod rejoins;
 mod restores;
 mod stale_references;

@@ -68,7 +68,7 @@ class Lists(unittest.TestCase):
         exempt = {file for file in sources(ROOT / "src") if "clippy::disallowed_methods" in file.read_text()}
         # It reads the clock, and its whole crate is exempt from the lint for shares.
         exempt.remove(ROOT / "src/registry/sim/mutants.rs")
-        links = re.findall(r"\]\(([^)]*\.rs)\)", section("Uses of shares"))
+        links = re.findall(r"\]\(([^)]*\.rs)\)", section("Uses of shares") + section("Curve-only verifiers"))
         self.assertEqual(exempt, {(PAGE.parent / link).resolve() for link in links})
 
     def test_the_lint_names_functions_that_exist(self) -> None:

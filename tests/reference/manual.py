@@ -181,6 +181,7 @@ class Links(unittest.TestCase):
 
 class Cryptography(unittest.TestCase):
     PAGE = "docs/auditors/cryptography.md"
+    CLUSTERS_PAGE = "docs/developers/post-quantum-clusters.md"
     DOMAIN = re.compile(r'"(torrens (?:v\d+ [^"]+|\w+ memory)|[\w-]+_XMD:[\w-]+)"')
     # Directories, or modules with their submodules.
     MODULES = (
@@ -216,7 +217,7 @@ class Cryptography(unittest.TestCase):
             self.assertTrue(code, f"src/{module} has moved")
             used.update(self.DOMAIN.findall(re.sub(r"^ *//.*", "", code, flags=re.M)))
         self.assertTrue(used)
-        self.assertEqual(used, set(self.DOMAIN.findall(read(self.PAGE))))
+        self.assertEqual(used - set(self.DOMAIN.findall(read(self.CLUSTERS_PAGE))), set(self.DOMAIN.findall(read(self.PAGE))))
 
     def test_sections_that_comments_name(self):
         named = set(re.findall(rf"{self.PAGE}#([\w-]+)", source("src")))

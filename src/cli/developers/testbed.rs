@@ -16,6 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::current::Current;
 use crate::cli::support::ca_algorithm::{self, CaAlgorithm};
+use crate::cli::support::post_quantum::PostQuantumArgs;
 use crate::limits::{JOB_LOG_INTERVAL, TESTBED_POLL};
 use torrens_ceremony::hosts::parse_host;
 use torrens_client::Cluster;
@@ -32,12 +33,12 @@ use torrens_replica::recovery::stored_progress;
 use torrens_server::config;
 use torrens_server::config::replica::Listen;
 use torrens_server::config::zone::Source;
+use torrens_server::internal::{Choices, found_locally, trusted_file};
 use torrens_server::node::ceremony::{Deal, Primes, cluster_file, ports, zone_file_stem};
 use torrens_server::node::clock::{self, ConfirmedDate};
 use torrens_server::node::migration;
 use torrens_server::node::tls::localhost;
 use torrens_server::node::tls::testbed::Https;
-use torrens_server::node::together::join_all_with;
 use torrens_store::rocks::{is_in_use, open_rows};
 use torrens_zone::internal::check_portable_zone;
 use torrens_zone::master::{Checked, ZoneFile, parse_zone};
@@ -97,6 +98,8 @@ pub struct TestbedArgs {
     /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days
     #[arg(long, value_name = "YYYY-MM-DD")]
     confirm_date: Option<ConfirmedDate>,
+    #[command(flatten)]
+    post_quantum: PostQuantumArgs,
     /// Use publicly known RSA primes (insecure, for tests)
     #[cfg(debug_assertions)]
     #[arg(long)]
@@ -187,9 +190,11 @@ impl TestbedArgs {
         fs::create_dir_all(&self.dir).with_context(|| format!("cannot create {}", self.dir.display()))?;
         #[cfg(debug_assertions)]
         if self.fixture_primes && !self.together && CaAlgorithm::of(dealer) == CaAlgorithm::Rsa {
-            return deal.run_with(https.as_ref(), &|what| progress.tell(what));
+            return deal.run_choosing(self.post_quantum.is_on(), https.as_ref(), &|what| progress.tell(what));
         }
-        join_all_with(deal, dealer, https.as_ref(), &|what| progress.tell(what))
+        let choices =
+            Choices { authority_dealer: dealer, is_post_quantum: self.post_quantum.is_on(), https: https.as_ref() };
+        found_locally(deal, choices, &|what| progress.tell(what))
     }
 
     /// Only the built-in zone gets records for the replicas without --domain.
@@ -210,7 +215,7 @@ impl TestbedArgs {
             let roots = self.dir.join("trust/ca.pem");
             text += &format!("ACME https://localhost:{port}/acme/directory\ntrust {}\n", roots.display());
         }
-        let file = shell_word(&self.dir.join("cluster.toml").to_string_lossy());
+        let file = shell_word(&trusted_file(&self.dir).to_string_lossy());
         text + &format!(
             "manage names: torrens key generate --post-quantum --out alice.key; torrens ui --key alice.key --cluster {file}\n"
         )

@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use super::secrets::SecretsArgs;
 use crate::cli::support::output::Failure;
 use crate::cli::support::packaged;
+use torrens_client::internal::post_quantum;
 use torrens_client::keyfile;
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::{ApprovalKey, MemberSecret};
 use torrens_server::config::SecretBundle;
 use torrens_server::node::ceremony::GENESIS_FILE;
 use torrens_server::node::membership;
@@ -28,7 +30,16 @@ pub struct ApproverArgs {
 pub struct Approver {
     /// Its seat.
     pub member: ReplicaId,
+    pub key: ApprovalKey,
+}
+
+/// What signs a member's statements in the current epoch.
+pub struct Speaker {
+    /// Its seat.
+    pub member: ReplicaId,
     pub key: SecretKey,
+    /// Countersigns in a post-quantum cluster.
+    pub secret: MemberSecret,
 }
 
 impl ApproverArgs {
@@ -36,9 +47,14 @@ impl ApproverArgs {
     pub fn load(&self, dir: Option<&Path>, members: &[MemberReport]) -> Result<Approver, Failure> {
         let Some(path) = &self.approval_key else {
             let (member, secrets) = self.secrets(dir, members)?;
-            return Ok(Approver { member, key: SecretKey::from_seed(&secrets.identity.seed()) });
+            let key = ApprovalKey::online(&secrets.identity, true);
+            let is_post_quantum = match members.get(member.index()) {
+                Some(listed) => approves_with(listed, &key),
+                None => dir.is_some_and(|dir| dir.join(post_quantum::FILE).exists()),
+            };
+            return Ok(Approver { member, key: ApprovalKey::online(&secrets.identity, is_post_quantum) });
         };
-        let key = keyfile::load(path)?;
+        let key = keyfile::load_any(path)?.into();
         let registered = members.iter().find(|member| approves_with(member, &key)).map(|member| member.id);
         let member = match registered {
             Some(id) if self.signer.is_none() => ReplicaId(id),
@@ -51,8 +67,8 @@ impl ApproverArgs {
     }
 
     /// The key of `--approval-key`.
-    pub fn named_key(&self) -> Result<Option<SecretKey>, Failure> {
-        Ok(self.approval_key.as_deref().map(keyfile::load).transpose()?)
+    pub fn named_key(&self) -> Result<Option<ApprovalKey>, Failure> {
+        Ok(self.approval_key.as_deref().map(keyfile::load_any).transpose()?.map(ApprovalKey::from))
     }
 
     /// Whether `--approval-key` was given.
@@ -74,11 +90,10 @@ impl ApproverArgs {
         }
     }
 
-    /// The key that signs the member's statements in the current epoch.
-    pub fn block_key(&self, dir: Option<&Path>, members: &[MemberReport]) -> Result<Approver, Failure> {
+    pub fn block_key(&self, dir: Option<&Path>, members: &[MemberReport]) -> Result<Speaker, Failure> {
         let (member, secrets) = self.secrets(dir, members)?;
         let key = membership::block_key(dir.ok_or_else(no_key)?, &secrets).map_err(usage)?;
-        Ok(Approver { member, key })
+        Ok(Speaker { member, key, secret: MemberSecret::of(&secrets.identity) })
     }
 
     /// The replica's seat and its `secrets.key`, which has its peer id.
@@ -102,7 +117,7 @@ impl ApproverArgs {
 }
 
 /// Whether the cluster accepts this key's approvals for the member.
-pub fn approves_with(member: &MemberReport, key: &SecretKey) -> bool {
+pub fn approves_with(member: &MemberReport, key: &ApprovalKey) -> bool {
     member.approval_key == key.public() || member.previous_approval_key == Some(key.public())
 }
 

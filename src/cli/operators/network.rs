@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use rand_core::OsRng;
 use serde_json::{Value, json};
 
 use self::setup::SetupArgs;
@@ -23,13 +22,13 @@ use crate::cli::support::ca_algorithm::{self, CaAlgorithm};
 use crate::cli::support::cluster::ClusterArgs;
 use crate::cli::support::output::{Failure, Report, table};
 use crate::cli::support::pasted::find;
+use crate::cli::support::post_quantum::{self, PostQuantumArgs};
 use crate::limits::{CEREMONY_CLOCK_SKEW, MAX_CONFIG_FILE};
 use torrens_ceremony::{Card, Plan, addresses};
 use torrens_client::files::rollback::Rollback;
 use torrens_client::input::InputError;
 use torrens_client::{Cluster, input, keyfile};
 use torrens_core::committee::{Committee, ReplicaId};
-use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_core::text::layout;
 use torrens_core::time::Timestamp;
 use torrens_machine::inheritance::Predecessor;
@@ -43,7 +42,7 @@ use torrens_registry::signing::keyring::ZoneAlgorithm;
 use torrens_registry::signing::policy::Policy;
 use torrens_server::config::zone::Source;
 use torrens_server::config::{self, custody, plan, root_share};
-use torrens_server::internal::{Invitation, Progress, SAFE_POLICY, ceremony_progress};
+use torrens_server::internal::{Invitation, Progress, RegistryKey, SAFE_POLICY, ceremony_progress, trusted_file};
 use torrens_server::node::ceremony::{Primes, cluster_file};
 use torrens_server::node::join::{Join, clean_up, has_joined};
 use torrens_server::node::passphrase;
@@ -115,10 +114,12 @@ pub struct PlanArgs {
     /// File that defines which members may fail together; see config/ for examples [default: any f of 3f + 1]
     #[arg(long, value_name = "FILE")]
     structure: Option<PathBuf>,
-    /// Public key that will own the names in the zone files [default: write a new key next to the plan, or with
-    /// --from keep the old cluster's]
-    #[arg(long, value_name = "KEY", value_parser = crate::cli::support::cluster::public_key)]
-    registry: Option<PublicKey>,
+    /// Public key that will own the names in the zone files, or the file of a post-quantum key [default: write a new key
+    /// next to the plan, or with --from keep the old cluster's]
+    #[arg(long, value_name = "KEY", value_parser = post_quantum::registry_key)]
+    registry: Option<RegistryKey>,
+    #[command(flatten)]
+    post_quantum: PostQuantumArgs,
     /// Algorithm of the CA's keys [default: p384, or rsa if the failure structure has weights or classes]
     #[arg(long, value_name = "ALGORITHM")]
     ca_algorithm: Option<CaAlgorithm>,
@@ -185,6 +186,8 @@ struct MachineArgs {
     /// IPv4 and IPv6 addresses
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     listen: Vec<IpAddr>,
+    #[command(flatten)]
+    post_quantum: PostQuantumArgs,
     /// Use publicly known RSA primes (insecure, for tests)
     #[cfg(debug_assertions)]
     #[arg(long)]
@@ -272,8 +275,8 @@ impl PlanArgs {
         let (registry, new_key) = match &self.registry {
             Some(public) => (public.to_string(), None),
             None => {
-                let key = SecretKey::generate(&mut OsRng);
-                (key.public().to_string(), Some(key))
+                let key = self.post_quantum.registry_key();
+                (RegistryKey::from(&key).to_string(), Some(key))
             }
         };
         let written = plan::Written {
@@ -293,14 +296,14 @@ impl PlanArgs {
         let mut rollback = Rollback::default();
         if let Some(key) = new_key {
             let path = self.out.with_extension("registry.key");
-            keyfile::create(&path, &key)?;
+            keyfile::create_any(&path, &key)?;
             warn_if_in_memory(&path);
             rollback.created(&path);
             let _ = writeln!(notes, "{} owns the names in the zone files: keep it offline", path.display());
         }
         config::file::write_new(&self.out, text.as_bytes(), 0o644).map_err(wrong)?;
         rollback.commit();
-        notes += &address_warnings(&plan);
+        notes += &member_warnings(&plan);
         for ((zone, _), source) in plan.zones.iter().zip(&self.zones) {
             notes.extend(algorithm_warning(zone, signing_algorithm(source)).map(|it| format!("warning: {it}\n")));
         }
@@ -357,7 +360,15 @@ const UNLOCKED: &str = "member.key has no passphrase, so it and your share of th
     unencrypted, and may be recoverable after they are erased. To avoid that, make a new card with \
     `torrens operator new --lock`, and a new plan";
 
-const EARLIER_CLIENTS: &str = "Clients up to release 0.1.2 take only the part of the fingerprint before the slash.";
+/// The fingerprint that the founder in `dir` publishes, and what earlier clients use instead.
+fn published_fingerprint(dir: &Path, original: &Cluster) -> Result<(String, String), Failure> {
+    let trusted = Cluster::load(&trusted_file(dir))?;
+    let earlier = match trusted.is_post_quantum() {
+        true => format!("need the fingerprint {}, and get no post-quantum protection", original.fingerprint()),
+        false => "take only the part of the fingerprint before the slash".into(),
+    };
+    Ok((trusted.full_fingerprint().marked(), format!("Clients up to release 0.1.2 {earlier}.")))
+}
 
 impl JoinArgs {
     async fn run(self) -> Result<Report, Failure> {
@@ -417,12 +428,13 @@ impl MachineArgs {
             (None, Some(_)) => return Err(wrong(format!("--passphrase-file cannot be used: {UNLOCKED}"))),
             (None, None) => eprintln!("warning: {UNLOCKED}"),
         }
+        check_own_card(&plan, &self.dir)?;
         if let Some(succession) = succession {
-            eprintln!("verified the state of the cluster {}", succession.predecessor.full_fingerprint().marked());
+            eprintln!("verified the state of the cluster {}", succession.vouching_file().full_fingerprint().marked());
             succession.inheritance.write(&self.dir).map_err(wrong)?;
         }
         let (home, primes) = (self.dir.clone(), self.primes());
-        eprint!("{}", address_warnings(&plan));
+        eprint!("{}", member_warnings(&plan));
         let join = Join { home, plan: Arc::clone(&plan), keys: Arc::new(keys), listen: None, primes };
         join.run_locked(&self.listen, passphrase.as_deref().map(String::as_str), &|what| eprintln!("{what}"))
             .await
@@ -459,6 +471,18 @@ fn check_version(plan: &Plan, dir: &Path, oldest: u16) -> Result<(), Failure> {
         older_version(plan),
         plan.rules
     )))
+}
+
+/// Curve signatures alone do not keep the plan's author from removing or replacing a card's post-quantum key.
+fn check_own_card(plan: &Plan, dir: &Path) -> Result<(), Failure> {
+    let Ok(own) = config::member::read_card(&dir.join("card").to_string_lossy()) else { return Ok(()) };
+    let listed = plan.members.iter().find(|card| card.identity == own.identity);
+    if listed.is_some_and(|listed| listed.post_quantum_key() != own.post_quantum_key()) {
+        return Err(wrong(
+            "the plan lacks the post-quantum key on this machine's card: send the card to its author again",
+        ));
+    }
+    Ok(())
 }
 
 fn older_version(plan: &Plan) -> String {
@@ -528,7 +552,7 @@ fn has_joined_plan(dir: &Path, plan: &Plan) -> Result<bool, Failure> {
 fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure> {
     let file = cluster_file(dir);
     let cluster = Cluster::load(&file)?;
-    let fingerprint = cluster.full_fingerprint().marked();
+    let (fingerprint, earlier_clients) = published_fingerprint(dir, &cluster)?;
     let root_share = root_share::in_home(dir).map(|path| {
         format!(
             "Move {} to secure offline storage now. It is your share of the root CA key. Replicas do not need it, and an \
@@ -544,7 +568,7 @@ fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure
          {root_share}Start the replica: torrens replica --dir {dir}\n{standby}\
          Each member should publish the cluster fingerprint independently: {fingerprint}\n\
          Clients run `torrens trust add http://{}/ --fingerprint \"{fingerprint}\"{replace}`. Trust anchors for \
-         resolvers and TLS clients are in {dir}/trust.\n{EARLIER_CLIENTS}\n",
+         resolvers and TLS clients are in {dir}/trust.\n{earlier_clients}\n",
         plan.members.len(),
         exception.unwrap_or_default(),
         plan.members[0].facts.http,
@@ -558,7 +582,7 @@ fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure
 
 /// What the reviewers of a plan should know about its version, addresses and policies, one warning per line.
 fn warnings(plan: &Plan) -> String {
-    let mut text = address_warnings(plan);
+    let mut text = member_warnings(plan);
     if plan.rules < rules::NEWEST {
         let _ = writeln!(text, "warning: {}", older_version(plan));
     }
@@ -603,10 +627,13 @@ fn address_mismatch(plan: &Plan, Card { facts, .. }: &Card) -> Option<String> {
     })
 }
 
-/// Warnings about the members' addresses, one per line. A plan from an earlier release may have addresses that
+/// Warnings about the members' addresses and keys, one per line. A plan from an earlier release may have addresses that
 /// `network plan` rejects.
-fn address_warnings(plan: &Plan) -> String {
-    let warnings = [addresses::check_cluster(&plan.members).err(), addresses::family_warning(&plan.members)];
+fn member_warnings(plan: &Plan) -> String {
+    let is_intended = plan.registry.is_post_quantum() || plan.members.iter().any(|it| it.post_quantum_key().is_some());
+    let obstacle = plan.post_quantum_obstacle().filter(|_| is_intended);
+    let obstacle = obstacle.map(|obstacle| format!("the cluster will not be post-quantum: {obstacle}"));
+    let warnings = [addresses::check_cluster(&plan.members).err(), addresses::family_warning(&plan.members), obstacle];
     let mismatches = plan.members.iter().map(|card| address_mismatch(plan, card));
     warnings.into_iter().chain(mismatches).flatten().map(|warning| format!("warning: {warning}\n")).collect()
 }
@@ -642,6 +669,7 @@ const SETTINGS: &[Rtype] = &[
     PrimaryPolicy::RTYPE,
     Titles::RTYPE,
     Safeguards::RTYPE,
+    torrens_machine::genesis::INVITATION_KEY_RTYPE,
 ];
 
 /// Who, what may fail, what is at stake, and what each key will be able to do.
@@ -736,6 +764,9 @@ fn report(plan: &Plan, notes: &str) -> Report {
         if is_successor { "The registry key is" } else { "The names in the zone files are owned by" },
         plan.registry,
     );
+    if plan.is_post_quantum() {
+        text += "The cluster is post-quantum: its members sign with ML-DSA beside their curve keys.\n";
+    }
     if !is_successor {
         text += &https::summary(plan);
     }
@@ -755,6 +786,7 @@ fn report(plan: &Plan, notes: &str) -> Report {
         "protocol_version": plan.rules,
         "zones": plan.apexes(),
         "ca_algorithm": CaAlgorithm::of(plan.authority_dealer).keyword(),
+        "post_quantum": plan.is_post_quantum(),
         "dealer": plan.dealer().map(|id| id.0),
     });
     Report::accepted(text, json)

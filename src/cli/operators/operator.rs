@@ -25,6 +25,7 @@ use crate::cli::support::cluster::{CLUSTER_FILE, file_or_default};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::packaged;
 use crate::cli::support::pasted::find;
+use crate::cli::support::post_quantum::PostQuantumArgs;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys};
 use torrens_client::Cluster;
@@ -33,6 +34,7 @@ use torrens_client::internal::durable;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::ApprovalKey;
 use torrens_machine::genesis::Genesis;
 use torrens_registry::directory::quota::change::ZoneChange;
 use torrens_registry::directory::rules::{self, Approval};
@@ -114,6 +116,8 @@ pub struct New {
     /// Port for connections from other replicas
     #[arg(long, value_name = "PORT", default_value_t = facts::PEERS_PORT)]
     peers_port: u16,
+    #[command(flatten)]
+    post_quantum: PostQuantumArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -225,7 +229,12 @@ impl Approve {
             None => Cluster::load(&file_or_default(self.cluster.as_deref())?)?.network,
         };
         let Approver { member, key } = self.approver.load(self.dir.as_deref(), &[])?;
-        Ok((network, member, key))
+        match key {
+            ApprovalKey::Ed25519(key) => Ok((network, member, *key)),
+            ApprovalKey::PostQuantum(_) => {
+                Err(Failure::Usage("a post-quantum key approves only proposals: use `torrens proposal new`".into()))
+            }
+        }
     }
 }
 
@@ -251,7 +260,7 @@ impl Keys {
     fn lock(&self) -> Result<(), String> {
         if let Some(path) = &self.registry_key {
             let passphrase = passphrase::choose(self.passphrase_file.as_deref(), None)?;
-            return locked_key::LABELS.lock(path, &passphrase, &mut OsRng).map_err(|error| error.to_string());
+            return locked_key::labels(path).lock(path, &passphrase, &mut OsRng).map_err(|error| error.to_string());
         }
         let passphrase = passphrase::choose(self.passphrase_file.as_deref(), Some(self.keys()))?;
         if !self.keeps_root_share() {
@@ -266,7 +275,7 @@ impl Keys {
     fn unlock(&self) -> Result<(), String> {
         if let Some(path) = &self.registry_key {
             let passphrase = || passphrase::find(self.passphrase_file.as_deref(), None);
-            return locked_key::LABELS.unlock(path, &passphrase).map_err(|error| error.to_string());
+            return locked_key::labels(path).unlock(path, &passphrase).map_err(|error| error.to_string());
         }
         if !self.keeps_root_share() {
             RootShare::unlock(&self.dir, &|| self.passphrase()).map_err(|error| error.to_string())?;
@@ -299,7 +308,10 @@ impl Command {
                     )));
                 }
                 let keys = MemberKeys::generate(&mut OsRng);
-                let card = Card::new(new.facts().map_err(Failure::Usage)?, &keys).map_err(|error| wrong(&error))?;
+                let card = new
+                    .post_quantum
+                    .card(new.facts().map_err(Failure::Usage)?, &keys)
+                    .map_err(|error| wrong(&error))?;
                 let file = new.passphrase_file.as_deref();
                 let passphrase = (new.lock || file.is_some()).then(|| passphrase::choose(file, None));
                 let passphrase = passphrase.transpose().map_err(Failure::Usage)?;

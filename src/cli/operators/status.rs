@@ -10,6 +10,7 @@ mod departure;
 mod membership;
 #[cfg(feature = "server")]
 pub(crate) mod operator;
+mod post_quantum;
 pub(crate) mod prefixes;
 pub(crate) mod proposals;
 pub(crate) mod recoveries;
@@ -150,6 +151,7 @@ impl Args {
             #[cfg(feature = "server")]
             sections.extend(self.replica.section(client, settings, &mut agenda).await);
         }
+        sections.extend(post_quantum::section(client, &mut agenda));
         found.extend(sections.iter().flat_map(|section| section.troubles.clone()));
         found.extend(unread.map(|error| Problem::ranked(Rank::Symptom, sections::incomplete(&error))));
         if let Some(moved) = agenda.moved.take() {

@@ -14,7 +14,6 @@ use crate::cli::support::operation::local_time;
 use crate::cli::support::output::{Exit, Failure, Report, table};
 use crate::cli::support::views::{checks, problems};
 use crate::limits::REQUEST_TIMEOUT_MS;
-use torrens_client::Cluster;
 use torrens_client::check::{Finding, Server, Verdict, replicas};
 use torrens_client::health::{Check, Level, dns_refusal, exposed_keys, no_dns_answer};
 use torrens_core::committee::ReplicaSet;
@@ -64,7 +63,8 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        let client = client_with_default_state(Cluster::load(&file_or_default(self.trust.as_deref())?)?);
+        let client =
+            client_with_default_state(crate::cli::support::cluster::load(&file_or_default(self.trust.as_deref())?)?);
         if zone_named(client.cluster(), &self.zone).is_err() {
             client.refresh_after_miss().await;
         }

@@ -10,7 +10,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::cli::support::cluster::{
-    ClusterArgs, anchors_file, authority_file, client_with_default_state, is_installed, own_file, predecessor_file,
+    ClusterArgs, anchors_file, authority_file, check_state, client_with_default_state, is_installed, own_file,
+    predecessor_file,
 };
 use crate::cli::support::cluster_source::{Source, api_address};
 use crate::cli::support::output::{Failure, Report, date, table};
@@ -183,12 +184,16 @@ impl Add {
         let source = Source::new(&self.source);
         let (cluster, text) = source.read(self.fingerprint.as_deref()).await?;
         let file = self.file(&cluster)?;
+        let is_post_quantum = cluster.is_post_quantum();
         let client = client_with_default_state(cluster).with_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS));
+        check_state(&client)?;
         source.update(&client).await;
+        client.save_anchor();
         // A cluster file can be added offline, and `trust refresh` fetches newer roots later.
         let authorities = match source {
-            Source::Url(_) => client.best_authorities().await,
-            Source::File(_) => client.known_authorities(),
+            // A post-quantum file voids the saved list, if earlier members have signed that.
+            Source::File(_) if !is_post_quantum => client.known_authorities(),
+            _ => client.best_authorities().await,
         };
         let roots = authorities.map_or_else(|_| to_pem(&client.anchor().ca), |it| root_bundle::bundle(&it.body, ""));
         write(&file, &text, roots, &client).map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
@@ -211,7 +216,9 @@ impl Add {
         let file =
             own_file().ok_or_else(|| Failure::Usage("neither HOME nor XDG_CONFIG_HOME is set: add --out".into()))?;
         let before = file.exists().then(|| Cluster::load(&file)).transpose()?;
-        if let Some(before) = before.filter(|before| before.full_fingerprint() != cluster.full_fingerprint()) {
+        let is_update = |before: &Cluster| cluster.is_post_quantum() && before.differs_only_in_members(cluster);
+        if let Some(before) = before.filter(|it| it.full_fingerprint() != cluster.full_fingerprint() && !is_update(it))
+        {
             if self.replace {
                 let kept = file::replace(&predecessor_file(&file), input::read_text(&file)?.as_bytes(), 0o644);
                 return kept.map(|()| file).map_err(|error| Failure::Usage(error.to_string()));
@@ -269,7 +276,7 @@ fn report(client: &Client, file: &Path, result: &str) -> Report {
     );
     let anchor = client.anchor();
     let is_signed = anchor.signers == anchor.committee.everybody();
-    let caveat = match is_signed {
+    let caveat = match is_signed || anchor.is_post_quantum() {
         true => "",
         false => {
             "Nothing vouches for this file: it lacks the operators' signatures, and the fingerprint does not cover its \
@@ -295,6 +302,7 @@ fn report(client: &Client, file: &Path, result: &str) -> Report {
         "fingerprint": client.anchor().fingerprint(),
         "full_fingerprint": client.anchor().full_fingerprint().marked(),
         "signed": is_signed,
+        "post_quantum": anchor.is_post_quantum(),
         "network": cluster.network,
         "file": file.display().to_string(),
         "epoch": client.epoch(),

@@ -7,7 +7,7 @@ use super::output::Failure;
 use super::packaged;
 use torrens_client::cluster::Zone;
 use torrens_client::configuration::ProvenConfiguration;
-use torrens_client::internal::public_key;
+use torrens_client::internal::{post_quantum, public_key};
 use torrens_client::seen::{Seen, folder_of_user};
 use torrens_client::shell::shell_word;
 use torrens_client::{Client, Cluster};
@@ -68,12 +68,13 @@ impl ClusterArgs {
     }
 
     fn new_client(&self) -> Result<Client, Failure> {
-        let cluster = Cluster::load(&self.file()?)?;
+        let cluster = load(&self.file()?)?;
         let seen = match &self.state {
             Some(folder) => Seen::in_folder(folder, &cluster),
             None => Seen::of_user(&cluster),
         };
         let client = with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout);
+        check_state(&client)?;
         #[cfg(feature = "server")]
         if let Some(dir) = packaged::replica_of(client.anchor().network) {
             crate::cli::support::local_replica::route_locally(&client, &dir);
@@ -90,11 +91,30 @@ impl ClusterArgs {
     }
 }
 
+/// Reads a cluster file. If this machine has joined the cluster and seen its migration, that file takes its place.
+pub fn load(file: &Path) -> Result<Cluster, Failure> {
+    with_joined_file(Cluster::load(file)?)
+}
+
+/// Like [`load`], for a file that has been read.
+pub fn with_joined_file(cluster: Cluster) -> Result<Cluster, Failure> {
+    if cluster.is_post_quantum() {
+        return Ok(cluster);
+    }
+    let saved = post_quantum::saved_file(Path::new(JOINED_STATE), cluster.network);
+    Ok(cluster.saved_replacement(&saved)?.unwrap_or(cluster))
+}
+
+/// Fails if the client's saved post-quantum cluster file is damaged.
+pub fn check_state(client: &Client) -> Result<(), Failure> {
+    let advice = "To replace it, run `torrens trust add URL --fingerprint …` with the post-quantum fingerprint";
+    client.state_error().map_or(Ok(()), |error| Err(Failure::Usage(format!("{error}. {advice}"))))
+}
+
 /// On a joined machine, even a user without saved state starts from the current members.
-fn with_machine_configuration(client: Client) -> Client {
-    let Cluster { heads, network, .. } = client.anchor();
-    let file = Path::new(JOINED_STATE).join(format!("{network}.configuration"));
-    if let Some(proven) = ProvenConfiguration::load(&file, heads, *network) {
+pub fn with_machine_configuration(client: Client) -> Client {
+    let file = Path::new(JOINED_STATE).join(format!("{}.configuration", client.anchor().network));
+    if let Some(proven) = ProvenConfiguration::load_for(&file, client.anchor()) {
         client.follow(&proven);
     }
     client
@@ -126,7 +146,7 @@ pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
 /// Which file says whom to trust: the one that was named, or the one in a folder such as `trust`, or beside it.
 pub fn trust_file(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let Some(folder) = named.filter(|path| path.is_dir()) else { return file_or_default(named) };
-    let places = [folder.join("cluster.toml"), folder.join("../cluster.toml")];
+    let places = [post_quantum::FILE, "cluster.toml", "../cluster.toml"].map(|name| folder.join(name));
     places
         .into_iter()
         .find(|file| file.exists())
@@ -137,7 +157,7 @@ pub fn trust_file(named: Option<&Path>) -> Result<PathBuf, Failure> {
 pub fn authority_file(cluster: &Path) -> PathBuf {
     match cluster.file_name() {
         _ if is_installed(cluster) => cluster.with_file_name("ca.pem"),
-        Some(name) if name == "cluster.toml" => cluster.with_file_name("trust/ca.pem"),
+        Some(name) if name == "cluster.toml" || name == post_quantum::FILE => cluster.with_file_name("trust/ca.pem"),
         // Beside files of other networks.
         _ => cluster.with_extension("ca.pem"),
     }
@@ -147,7 +167,7 @@ pub fn authority_file(cluster: &Path) -> PathBuf {
 pub fn anchors_file(cluster: &Path) -> PathBuf {
     match cluster.file_name() {
         _ if is_installed(cluster) => cluster.with_file_name("delv.conf"),
-        Some(name) if name == "cluster.toml" => cluster.with_file_name("trust/delv.conf"),
+        Some(name) if name == "cluster.toml" || name == post_quantum::FILE => cluster.with_file_name("trust/delv.conf"),
         _ => cluster.with_extension("delv.conf"),
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::cli::support::output::Failure;
 use torrens_client::fetch::fetch;
+use torrens_client::internal::post_quantum;
 use torrens_client::{Client, Cluster, input};
 use torrens_registry::governance::member::check_address;
 
@@ -28,16 +29,15 @@ impl Source {
     pub async fn read(&self, fingerprint: Option<&str>) -> Result<(Cluster, String), Failure> {
         let (source, text) = match self {
             Self::File(path) => (path, input::read_text(Path::new(path))?),
-            Self::Url(url) => (url, fetch(url, "/cluster.toml").await.map_err(Failure::Usage)?.into()),
+            Self::Url(url) => (url, download(url, fingerprint).await?.into()),
         };
         let (cluster, text) = Cluster::restore(&text, Path::new(source))?;
-        if cluster.signers != cluster.committee.everybody() {
+        if cluster.signers != cluster.committee.everybody() && !cluster.is_post_quantum() {
             return Err(Failure::Usage(format!("{source}: not signed by all operators of the cluster")));
         }
         let found = cluster.full_fingerprint().marked();
         let is_equal = |text| {
-            input::fingerprint::matches_full_or_short(text, cluster.full_fingerprint())
-                .map_err(|error| Failure::Usage(format!("{error}. Nothing was changed")))
+            cluster.has_fingerprint(text).map_err(|error| Failure::Usage(format!("{error}. Nothing was changed")))
         };
         match fingerprint {
             Some(expected) if is_equal(expected)? => Ok((cluster, text)),
@@ -59,6 +59,16 @@ impl Source {
             tracing::debug!(%error, "no configuration from {url}");
         }
     }
+}
+
+/// The server's `cluster.toml` if it has this fingerprint, and otherwise its post-quantum cluster file, if it has one.
+async fn download(url: &str, fingerprint: Option<&str>) -> Result<String, Failure> {
+    let original = fetch(url, "/cluster.toml").await.map_err(Failure::Usage)?;
+    let cluster = Cluster::read(&original, Path::new(url)).ok();
+    if cluster.zip(fingerprint).is_some_and(|(cluster, text)| cluster.has_fingerprint(text) == Ok(true)) {
+        return Ok(original);
+    }
+    Ok(fetch(url, &format!("/{}", post_quantum::FILE)).await.unwrap_or(original))
 }
 
 /// Turns a URL into `host:port`, and leaves other text as it is. A replica serves HTTP and HTTPS on the same port.

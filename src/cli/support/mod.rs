@@ -17,6 +17,8 @@ pub(super) mod operation;
 pub mod output;
 pub(super) mod packaged;
 pub(super) mod pasted;
+#[cfg(feature = "server")]
+pub(super) mod post_quantum;
 pub(super) mod prompt;
 pub(super) mod receipt;
 pub(super) mod replacement;

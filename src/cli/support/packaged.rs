@@ -20,7 +20,8 @@ const CLUSTER: &str = "cluster.toml";
 
 /// This machine's cluster file, if the user can reach one.
 pub fn cluster_file() -> Option<PathBuf> {
-    [DIR, KEYS].into_iter().map(|dir| Path::new(dir).join(CLUSTER)).find(|file| file.exists())
+    let files = [(DIR, torrens_client::internal::post_quantum::FILE), (DIR, CLUSTER), (KEYS, CLUSTER)];
+    files.into_iter().map(|(dir, name)| Path::new(dir).join(name)).find(|file| file.exists())
 }
 
 /// A sentence to append to an error, if the user is not allowed to look for a replica.

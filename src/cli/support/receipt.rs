@@ -28,10 +28,22 @@ pub struct KeyAge {
 impl KeyAge {
     /// Verifies a receipt, and returns the replacement of its key if there was one.
     pub fn verify(&self, client: &Client, text: &str) -> Result<(ProvenRecords, Option<Replacement>), String> {
-        match client.verify_receipt(text) {
-            Err(Distrusted::AfterReplacement(end)) if self.held_before_replacement => {
-                Ok((verify_any(text, client.anchor()).map_err(|error| error.to_string())?, Some(end)))
+        let curves = client.anchor().with_curves_only();
+        let verified = match client.verify_receipt(text) {
+            Err(Distrusted::Unattested) if self.held_before_replacement => {
+                eprintln!("warning: only curve keys vouch for this receipt");
+                client.verify_receipt_with(text, &curves)
             }
+            verified => verified,
+        };
+        match verified {
+            Err(Distrusted::AfterReplacement(end)) if self.held_before_replacement => {
+                Ok((verify_any(text, &curves).map_err(|error| error.to_string())?, Some(end)))
+            }
+            Err(error @ Distrusted::Unattested) => Err(format!(
+                "{error}\nIf you had this file before those members took over, add --held-before-replacement. For a current \
+                 receipt, run `torrens title prove`."
+            )),
             Err(error @ Distrusted::AfterReplacement(_)) => Err(format!(
                 "{error}\nA receipt from before a forced recovery or `recover-time` can look the same. If you had this \
                  file before the replacement, add --held-before-replacement."

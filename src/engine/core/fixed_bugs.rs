@@ -209,6 +209,47 @@ fixed_bugs! {
     /// An expired issuer that is certified again has no valid CRL for hours.
     NoCrlAfterRenewal
         => an_issuer_that_expired_with_certificates_signs_a_crl_as_soon_as_it_is_renewed,
+
+    // --- post-quantum clusters ---
+    /// A block needs no valid ML-DSA signature, so whoever breaks Ed25519 votes for every member.
+    BlockCountersignatureUnchecked
+        => forgeries_with_every_curve_secret_fail_only_after_the_migration,
+    /// A statement needs none.
+    StatementCountersignatureUnchecked
+        => forgeries_with_every_curve_secret_fail_only_after_the_migration,
+    /// A start-up answer needs none, so a replica that has lost its disk can be made to equivocate.
+    AnswerCountersignatureUnchecked
+        => forgeries_with_every_curve_secret_fail_only_after_the_migration,
+    /// A state root needs only its BLS signature, so state sync installs any state.
+    AttestationsUnchecked
+        => forgeries_with_every_curve_secret_fail_only_after_the_migration,
+    /// An approval needs none, so whoever breaks Ed25519 changes the members and the policy.
+    ApprovalCountersignatureUnchecked
+        => forgeries_with_every_curve_secret_fail_only_after_the_migration,
+    /// A replica applies a recovery decision that only curve keys have signed, and gives up confirmed changes.
+    DecisionWithoutOperator
+        => forgeries_with_every_curve_secret_fail_only_after_the_migration,
+    /// A replica votes after a decision that no quorum has attested, so two forged decisions can fork the register.
+    DecisionUnattested
+        => a_replica_that_applies_a_decision_alone_does_not_vote,
+    /// An attestation does not name its roster, so genuine ones also prove a cancelled roster.
+    AttestationWithoutRoster
+        => only_a_roster_in_force_that_descends_from_the_trusted_one_attests,
+    /// A client follows a roster that its predecessor has not endorsed.
+    RosterEndorsementUnchecked
+        => only_a_roster_in_force_that_descends_from_the_trusted_one_attests,
+    /// A link needs no proof of the member key, so whoever breaks Ed25519 answers for every replica.
+    LinkProofUnchecked
+        => a_member_must_prove_its_post_quantum_key_on_this_connection,
+    /// A replica that knows of the migration still accepts blocks that only curve keys have signed.
+    MissedMigrationUnfenced
+        => a_member_that_is_restored_from_before_the_migration_trusts_only_an_attested_state,
+    /// A founder accepts any member key with a dealing, so whoever breaks Ed25519 takes a seat in the first roster.
+    FoundingKeyUnchecked
+        => whoever_strips_or_replaces_a_founders_member_key_is_named,
+    /// A selection of dealings that fails is not retried, so a dealer who predicts the coin blocks all epoch changes.
+    SelectionNotRetried
+        => a_selection_that_failed_is_retried_without_a_further_statement,
 }
 
 impl FixedBug {

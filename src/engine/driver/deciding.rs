@@ -1,5 +1,7 @@
 //! This replica's part in reaching and applying a [recovery decision](torrens_state::decision).
 
+use std::collections::BTreeSet;
+
 use rand_core::RngCore;
 
 use crate::handover::Credentials;
@@ -7,7 +9,9 @@ use crate::limits::{CONVERGENCE_ROUNDS, CONVERGENCE_TICKS, MIN_ANSWER_ROUNDS};
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
-use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::internal::FixedBug;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::{base_round, epoch_of};
@@ -26,6 +30,8 @@ pub(crate) struct Deciding {
     /// Never stored, so that no backup can revive it. With the time at which it was drawn.
     nonce: Option<([u8; 32], Timestamp)>,
     attempts: Vec<Decision>,
+    /// The terms that the operator has authorized for this nonce.
+    authorized: BTreeSet<Digest>,
     /// The decisions that this replica has applied, with the approvals that it saw.
     applied: Vec<Decision>,
     /// Whether somebody has asked for a report since the replica last compared its state with the members', or
@@ -74,7 +80,28 @@ impl<H: Host> Replica<H> {
             return Err(Refusal::OtherState);
         }
         let complete = submission.admit(&self.public.committee, (seat, &offer), &mut self.deciding.attempts)?;
+        let is_authorized = self.note_authorization(submission, seat, &offer)?;
+        let complete = complete.filter(|_| is_authorized);
         Ok(complete.map_or_else(Vec::new, |it| self.apply_decision(&it, it.terms.includes(seat, &offer))))
+    }
+
+    /// Whether this replica may apply the submission's terms. A post-quantum approval key does not sign the approvals, so the
+    /// replica of such an operator waits for its authorization.
+    fn note_authorization(&mut self, submission: &Submission, seat: ReplicaId, offer: &Terms) -> Result<bool, Refusal> {
+        let keys = self.approval_keys(seat);
+        if !keys.iter().all(PublicKey::is_post_quantum) || FixedBug::DecisionWithoutOperator.is_planted() {
+            return Ok(true);
+        }
+        let terms = submission.decision.terms.digest();
+        if submission.is_authorized(seat, offer, &keys)? {
+            self.deciding.authorized.insert(terms);
+        }
+        Ok(self.deciding.authorized.contains(&terms))
+    }
+
+    fn approval_keys(&self, seat: ReplicaId) -> Vec<PublicKey> {
+        let listed = self.machine.membership().member(seat).map(|member| member.approval_key);
+        listed.into_iter().chain(self.machine.previous_approval_key(seat)).collect()
     }
 
     /// This replica's seat and offer. Drops the attempts on earlier offers.
@@ -92,8 +119,10 @@ impl<H: Host> Replica<H> {
             (nonce, self.clock)
         });
         let epoch = first.max(clock_epoch(drawn.min(self.clock)));
+        // Released clients verify the approvals, and know only Ed25519.
+        let curve_key = |key: PublicKey, member: &Member| if key.is_post_quantum() { member.block_key } else { key };
         let participant = |(id, member): (ReplicaId, &Member)| Participant {
-            approval_keys: [member.approval_key].into_iter().chain(self.machine.previous_approval_key(id)).collect(),
+            approval_keys: self.approval_keys(id).into_iter().map(|key| curve_key(key, member)).collect(),
             nonce: (id == seat).then_some(nonce),
         };
         let members = self.public.committee.ids().zip(&self.machine.membership().members).map(participant).collect();
@@ -123,6 +152,7 @@ impl<H: Host> Replica<H> {
         let (start, mut rows) = self.order.abandon(epoch);
         rows.extend(decision::apply(&mut self.machine, &decision.terms).rows);
         (self.deciding.nonce, self.deciding.attempts) = Default::default();
+        self.deciding.authorized.clear();
         self.deciding.applied.push(decision.clone());
         rows.push(Row::put(Table::Evidence, APPLIED_KEY, codec::encode(&self.deciding.applied)));
         let own = is_included.then_some(OwnRecord { round: base_round(epoch) });

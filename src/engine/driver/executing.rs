@@ -130,6 +130,7 @@ impl<H: Host> Replica<H> {
         self.pool.expire(commit.agreed_time, commit.round.saturating_sub(REPROPOSE_ROUNDS * 4));
         let next_graph = executed.closed.then(|| self.order.close(&mut commit));
         if executed.closed {
+            self.heads.follow_rosters(&self.machine.membership().rosters);
             self.learn_head_keys(&self.machine.membership().head_keys.clone());
         } else {
             // This is skipped after a close, because the machine then has the next epoch's seats and this replica does

@@ -84,7 +84,7 @@ impl<H: Host> Replica<H> {
             && let Some(signed) = self.heads.checkpoint()
         {
             // The blocks were pruned, so the requester needs a state sync.
-            return BlocksAnswer::Ready(PeerMessage::Head(signed.to_bytes()));
+            return BlocksAnswer::Ready(self.heads.message_of(signed));
         }
         if above < self.order.base() {
             return BlocksAnswer::Rounds { rounds: above + 1..=base_round(epoch_of(above) + 1), last: None };

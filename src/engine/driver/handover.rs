@@ -65,10 +65,12 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::{HeadSecret, SealingSecret};
 use torrens_core::crypto::coin::CoinSecret;
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_order::{self as order, Order, OrderPublic, Recovered, epoch_of};
+use torrens_core::internal::{FixedBug, MemberSecret};
+use torrens_order::{self as order, Order, OrderPublic, Recovered, base_round, epoch_of};
 use torrens_state::epochs::HeadKeyChain;
 use torrens_state::membership::Membership;
 use torrens_state::message::PeerMessage;
+use torrens_state::rosters::Rosters;
 use torrens_state::statement::is_statement;
 use torrens_state::{Epochal, Machine};
 use torrens_store::Batch;
@@ -101,8 +103,15 @@ impl<H: Host> Replica<H> {
     }
 
     /// Whether this replica has closed an epoch, but lacks proof that the closing checkpoint is signed.
+    ///
+    /// In a post-quantum cluster, the same holds after a recovery decision. Its approvals can be forged, so only the checkpoint
+    /// shows that a quorum has applied this one.
     pub fn is_entering(&self) -> bool {
-        self.is_at_close() && self.heads.signed_height() < self.machine.core().progress.height
+        let progress = self.machine.core().progress;
+        let is_at_decision = !self.machine.membership().rosters.is_empty()
+            && progress.round == base_round(self.machine.epoch())
+            && !FixedBug::DecisionUnattested.is_planted();
+        (self.is_at_close() || is_at_decision) && self.heads.signed_height() < progress.height
     }
 
     /// Accepts state roots under these keys, which the caller has verified. A replica that is several epochs behind needs
@@ -117,6 +126,7 @@ impl<H: Host> Replica<H> {
     /// for a checkpoint under a replaced key.
     pub fn trust_membership(&mut self, membership: &Membership) {
         self.trust_head_keys(membership.head_keys.clone());
+        self.trust_rosters(&membership.rosters);
         self.watch_membership(membership);
         if let Some(committee) = &membership.committee {
             let peers = membership.members.iter().map(|member| member.peer_id);
@@ -130,11 +140,26 @@ impl<H: Host> Replica<H> {
     /// replaced key.
     pub(super) fn learn_head_keys(&mut self, chain: &HeadKeyChain) -> bool {
         let is_new = self.heads.trust(chain);
-        if is_new && self.sync.take_if(|sync| !self.heads.still_trusts(sync.signed())).is_some() {
+        if is_new {
+            self.abandon_untrusted_sync();
+        }
+        is_new
+    }
+
+    /// Unstable: the part of [`Self::trust_membership`] that concerns the rosters.
+    #[doc(hidden)]
+    pub fn trust_rosters(&mut self, rosters: &Rosters) {
+        if self.heads.trust_rosters(rosters) {
+            self.abandon_untrusted_sync();
+            self.queued.extend(self.linked.iter().flat_map(|peer| self.heads.offer_head(peer)));
+        }
+    }
+
+    fn abandon_untrusted_sync(&mut self) {
+        if self.sync.take_if(|sync| !self.heads.still_trusts(sync.signed())).is_some() {
             // The members' blocks were dropped during the sync.
             self.peer_budgets.mark_dropped(self.other_members().collect());
         }
-        is_new
     }
 
     /// Whether the last commit closed an epoch.
@@ -174,7 +199,12 @@ impl<H: Host> Replica<H> {
     }
 
     pub(crate) fn set_block_key(&mut self, key: SecretKey) {
-        self.identity = Arc::new(key);
+        self.identity = Arc::new(key.countersigned_by(Arc::clone(&self.member_secret)));
+    }
+
+    /// This replica's post-quantum key, if the current epoch needs it.
+    pub(crate) fn countersigner(&self) -> Option<&MemberSecret> {
+        (!self.machine.membership().rosters.is_empty()).then_some(&self.member_secret)
     }
 
     pub(crate) fn has_credentials(&self) -> bool {

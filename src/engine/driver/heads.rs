@@ -42,12 +42,15 @@
 //! of divergence, and it forgets those that it accepted before. It reaches the new epoch by blocks, or syncs to a checkpoint
 //! under the new key, or to one that a kernel of the current members has sent it (`witnesses`).
 //!
+//! In a post-quantum cluster, a head also needs the ML-DSA signatures of a quorum (`attesting`).
+//!
 //! # Divergence
 //!
 //! If f + 1 members send shares of a different head for a height that this replica has executed, or send that head with
 //! its signature, the replica stops and reports [`Effect::Diverged`]. A signature alone is no evidence: after a forced
 //! recovery, the heads of the lost history still verify, and any one peer can replay them.
 
+mod attesting;
 mod floor;
 mod key;
 mod sharing;
@@ -61,6 +64,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 pub use torrens_state::head::{Head, SCHEDULE_KEY, Schedule, SignedHead};
 
+pub(crate) use self::attesting::ATTESTATIONS_PREFIX;
+use self::attesting::Attesting;
 pub use self::key::{HeadKeys, HeadSigning, ThresholdKey};
 pub(crate) use self::signers::{Keyring, Signers};
 use self::witnesses::Witnesses;
@@ -72,7 +77,7 @@ use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{HeadSecret, HeadShare};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::merkle::Proof;
-use torrens_core::internal::FixedBug;
+use torrens_core::internal::{Countersignature, FixedBug};
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::epoch_of;
@@ -115,15 +120,23 @@ struct Pending {
     head: Head,
     digest: Digest,
     is_durable: bool,
+    /// Whether its state has a roster, so that it needs attestations.
+    is_attested: bool,
     /// This replica's signature share.
-    share: Option<HeadShare>,
+    share: Option<Share>,
     /// The seats that have sent a different signed head for this height.
     dissenters: ReplicaSet,
 }
 
+/// One member's signatures on a head.
+struct Share {
+    bls: HeadShare,
+    attestation: Option<Countersignature>,
+}
+
 impl Pending {
     fn new(head: Head, is_durable: bool) -> Self {
-        Self { head, digest: head.digest(), is_durable, share: None, dissenters: ReplicaSet::EMPTY }
+        Self { head, digest: head.digest(), is_durable, is_attested: false, share: None, dissenters: ReplicaSet::EMPTY }
     }
 }
 
@@ -132,6 +145,7 @@ pub(crate) struct Heads {
     me: ReplicaId,
     network: Digest,
     keyring: Keyring,
+    attesting: Attesting,
     /// The members of an epoch that has the newest known key.
     witnesses: Option<Witnesses>,
     interval_ms: u64,
@@ -142,7 +156,7 @@ pub(crate) struct Heads {
     /// Up to this height, a restart or a full queue may have dropped unsigned heads from `pending`.
     forgotten: u64,
     /// The newest shares of each peer.
-    received: BTreeMap<ReplicaId, VecDeque<(Head, HeadShare)>>,
+    received: BTreeMap<ReplicaId, VecDeque<(Head, Share)>>,
     /// The greatest height for which each peer has sent a share. Only one share per height is accepted, which limits
     /// the cost of invalid ones.
     heard: BTreeMap<ReplicaId, u64>,
@@ -190,6 +204,7 @@ impl Heads {
             throttle: Distrust::new(MAX_REPLICAS),
             network,
             keyring,
+            attesting: Attesting::default(),
             witnesses: None,
             interval_ms,
             tree,
@@ -240,12 +255,17 @@ impl Heads {
     pub fn trust(&mut self, chain: &HeadKeyChain) -> bool {
         let is_new = self.keyring.trust(chain);
         if is_new {
-            self.throttle = Distrust::new(MAX_REPLICAS);
             self.witnesses = None;
-            self.ahead = self.ahead.filter(|signed| self.still_trusts(signed));
-            self.checked = self.checked.filter(|signed| self.still_trusts(signed));
+            self.forget_untrusted();
         }
         is_new
+    }
+
+    /// Judges the heads above the local height again, after new keys have become known.
+    fn forget_untrusted(&mut self) {
+        self.throttle = Distrust::new(MAX_REPLICAS);
+        self.ahead = self.ahead.filter(|signed| self.still_trusts(signed));
+        self.checked = self.checked.filter(|signed| self.still_trusts(signed));
     }
 
     /// Makes the members of `epoch` the witnesses, unless its key is replaced or a later epoch is known. `peers` is by
@@ -263,7 +283,9 @@ impl Heads {
 
     /// Whether a head that was accepted earlier is valid under the keys that are known now.
     pub fn still_trusts(&self, signed: &SignedHead) -> bool {
-        !self.is_under_replaced_key(signed) && self.keyring.has_signed(signed, self.network)
+        !self.is_under_replaced_key(signed)
+            && self.keyring.has_signed(signed, self.network)
+            && self.attesting.accepts(&signed.head, self.attesting.of(&signed.head))
     }
 
     /// Whether nothing but a replaced key vouches for this head.
@@ -412,7 +434,7 @@ impl Heads {
         {
             self.forgotten = oldest.head.height;
         }
-        self.pending.push_back(Pending::new(head, false));
+        self.pending.push_back(Pending { is_attested: self.attesting.is_on(), ..Pending::new(head, false) });
         let ahead = self.ahead.take_if(|ahead| ahead.head.height <= head.height).filter(|ahead| ahead.head == head);
         let mut effects = if checkpoint { vec![Effect::KeepCopy { height: head.height }] } else { Vec::new() };
         effects.extend(ahead.into_iter().flat_map(|signed| self.take_signed(signed)));

@@ -30,6 +30,7 @@ use torrens_state::Machine;
 use torrens_state::envelope::Envelope;
 use torrens_state::epochs::{EpochStatement, RotationStatement};
 use torrens_state::payload::Payload;
+use torrens_state::rosters::RosterStatement;
 use torrens_threshold::keygen::KeyGeneration;
 use torrens_threshold::{Assignment, ShareEntry, Signer};
 
@@ -146,6 +147,12 @@ pub trait Host: Sized {
     /// Whether every correct replica gives this refusal in every state, so that a peer that forwarded the request is faulty.
     fn proves_fault(refusal: &Self::Refusal) -> bool {
         false
+    }
+
+    /// Unstable: wraps a roster statement. Required if the machine can become post-quantum.
+    #[doc(hidden)]
+    fn roster_statement(_statement: RosterStatement) -> Option<Self::Statement> {
+        None
     }
 
     /// Wraps a rotation statement. Required if [`Machine::confirms_member_keys`] can return `true`.

@@ -4,6 +4,27 @@ pub use crate::integrity::is_intact;
 pub use crate::pacing::probe::is_probe;
 pub use crate::recovery::may_serve;
 
+use torrens_state::head::Head;
+use torrens_state::rosters::Attestations;
+use torrens_store::{Read, StoreError};
+
+/// The attestations of a signed state root that `replica` keeps, if the cluster is post-quantum.
+pub fn attestations<H: crate::Host>(replica: &crate::Replica<H>, head: &Head) -> Option<Attestations> {
+    replica.heads.attestations_of(head).cloned()
+}
+
+/// The attestations of the newest signed state root or checkpoint in a replica's store.
+pub fn stored_attestations(store: &impl Read, head: &Head) -> Result<Option<Attestations>, StoreError> {
+    let key = [crate::heads::ATTESTATIONS_PREFIX, &head.digest().0].concat();
+    let row = store.get(torrens_core::rows::Table::Evidence, &key)?;
+    Ok(row.and_then(|row| torrens_core::codec::decode(&row, row.len()).ok()))
+}
+
+/// Whether `replica` accepts only attested state roots.
+pub fn knows_roster<H: crate::Host>(replica: &crate::Replica<H>) -> bool {
+    !replica.heads.trusted_rosters().is_empty()
+}
+
 /// The digests of all rows that `replica` has executed.
 pub fn state_tree<H: crate::Host>(replica: &crate::Replica<H>) -> &torrens_store::tree::StateTree {
     replica.heads.tree()

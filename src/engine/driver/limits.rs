@@ -60,6 +60,8 @@ pub const MAX_IDLE_BYTES: usize = 16 * PAYLOAD_FOR_OPERATIONS;
 pub const IDLE_BYTES_PER_TICK: usize = 64 * 1024;
 /// Rounds without a block from a member after which backup proposers no longer wait for it.
 pub(crate) const PROPOSER_ABSENT_ROUNDS: u64 = 8;
+/// Ticks between two answers to a peer's query for attested heads, which have 5 to 150 KB.
+pub(crate) const ATTESTED_ANSWER_TICKS: u32 = 4;
 /// The most useless bytes that count against one peer: more than its link buffers, and repaid in two seconds.
 pub(crate) const MAX_USELESS_DEBT: usize = 8 * MAX_VAIN_BYTES;
 /// Bytes of useless messages from one peer per tick. Beyond this, the shell stops reading from the peer until later ticks

@@ -49,13 +49,18 @@ impl<H: Host> Replica<H> {
     }
 
     pub(crate) fn note_epoch_of(&mut self, peer: ReplicaId, epoch: u64) {
-        let Some(missed) = self.missed_recovery() else { return };
+        // In a post-quantum cluster, only the members' links are authentic.
+        let is_authentic = |trusted: &Membership| trusted.rosters.is_empty() || trusted.seat_of(peer).is_some();
+        let Some(missed) = self.missed_recovery().filter(|_| self.fence.trusted().is_some_and(is_authentic)) else {
+            return;
+        };
         let (behind, peer) = (self.fence.behind, ReplicaSet::from_iter([peer]));
         self.fence.behind = if epoch < missed { behind.union(peer) } else { behind.difference(peer) };
         self.update_floor();
     }
 
-    /// Whether this replica has missed a decision. Its state may then be given up, and must not be served.
+    /// Whether this replica has missed a decision or a migration. Its state may then be given up or forged, and must not
+    /// be served.
     pub fn is_fenced(&self) -> bool {
         self.heads.is_fenced()
     }
@@ -87,7 +92,7 @@ impl<H: Host> Replica<H> {
     }
 
     pub(crate) fn fence_on_tick(&self) -> Effects<H> {
-        if self.missed_recovery().is_none() && !self.heads.has_forgotten() {
+        if self.missed_recovery().is_none() && !self.heads.has_forgotten() && !self.heads.has_missed_migration() {
             return Vec::new();
         }
         let queries = self.linked.iter().flat_map(|peer| self.heads.offer_head(peer));

@@ -1,7 +1,6 @@
 //! Dispatches the messages of peers. Expensive checks are limited for each peer ([`crate::peer_budget`]).
 
 use crate::backpressure::lag::Report;
-use crate::heads::SignedHead;
 use crate::host::PayloadOf;
 use crate::limits::COST_OF_FORWARDED_ENVELOPE;
 use crate::pacing::probe::is_probe;
@@ -91,7 +90,7 @@ impl<H: Host> Replica<H> {
                 effects
             }
             PeerMessage::HeadQuery { height } => {
-                let mut effects = self.heads.answer(from, height);
+                let mut effects = self.heads.answer_in_turn(from, height);
                 effects.extend(
                     (self.machine.epoch() > 0).then(|| Effect::Send { to: from, message: self.epoch_notice() }),
                 );
@@ -121,8 +120,7 @@ impl<H: Host> Replica<H> {
     /// Fetches blocks if a signed head is ahead of this replica. In an idle cluster, nothing else reveals that a round
     /// is missing.
     fn ask_for_what_is_signed(&mut self, from: ReplicaId, head: &[u8], own_height: u64) -> Effects<H> {
-        let is_ahead = SignedHead::from_bytes(head).is_some_and(|signed| signed.head.height > own_height);
-        if !is_ahead || !self.heads.was_checked(head) {
+        if !self.heads.was_checked(head, own_height) {
             return Vec::new();
         }
         let rest = self.seat_of(from).map_or_else(Vec::new, |seat| self.order.ask_for_rest(seat));

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use crate::Tuning;
 use crate::deciding::APPLIED_KEY;
-use crate::heads::{Head, SCHEDULE_KEY, Schedule, SignedHead, Stored};
+use crate::heads::{ATTESTATIONS_PREFIX, Head, SCHEDULE_KEY, Schedule, SignedHead, Stored};
 use crate::limits::{MAX_HEAD_MESSAGE, MAX_META_ROW, ROWS_AT_A_TIME};
 use crate::sync::Staged;
 use torrens_core::codec;
@@ -334,6 +334,7 @@ fn recover_order<S: Store>(public: &OrderPublic, store: &S) -> Result<Recovered,
         .with_accusations(&store.scan(Table::Evidence, &ACCUSATIONS)?)?
         .with_closing_blocks(store.get(Table::Evidence, CLOSING_BLOCKS_KEY)?.as_deref())?;
     recovered.decisions = store.get(Table::Evidence, APPLIED_KEY)?.unwrap_or_default();
+    recovered.attestations = store.scan(Table::Evidence, ATTESTATIONS_PREFIX)?;
     let mut next = store.next_round(recovered.floor() + 1)?;
     while let Some(from) = next {
         for stored in store.blocks_in(from..from + ROUNDS_AT_A_TIME)? {

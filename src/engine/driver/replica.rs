@@ -22,6 +22,7 @@ use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::crypto::merkle::Proof;
+use torrens_core::internal::MemberSecret;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::startup::Startup;
@@ -72,6 +73,8 @@ pub struct Replica<H: Host> {
     pub(crate) keeper: Keeper<LabelOf<H>>,
     /// The block-signing key, which also signs statements.
     pub(crate) identity: Arc<SecretKey>,
+    /// The permanent post-quantum key, which `identity` shares.
+    pub(crate) member_secret: Arc<MemberSecret>,
     /// The digests of own statements in the pool, by the digest of their content.
     pub(crate) statements: BTreeMap<Digest, Digest>,
     pub(crate) pool: Pool<H::Place>,

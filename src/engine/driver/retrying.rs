@@ -59,6 +59,7 @@ impl<H: Host> Replica<H> {
         effects.extend(self.exchange_lag());
         effects.extend(self.next_rsa_job());
         effects.extend(self.fence_on_tick());
+        effects.extend(self.heads.answer_waiting());
         if self.sync.is_some() {
             effects.extend(self.sync_on_tick());
         } else {

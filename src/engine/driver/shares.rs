@@ -252,6 +252,7 @@ impl<H: Host> Replica<H> {
         }
         self.supply_credentials(&keys, &mut keeper, &mut access);
         is_settled &= self.endorse_head_key(&mut keeper.prepared);
+        is_settled &= self.sign_for_roster(&mut keeper.prepared);
         if !is_paused {
             keeper.failed = access.has_failed.then_some(now);
         }

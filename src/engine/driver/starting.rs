@@ -25,8 +25,9 @@ use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::SealingSecret;
 use torrens_core::crypto::coin::CoinSecret;
-use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::{Countersignature, FixedBug, MemberSecret, decode_with, encode_with};
 use torrens_core::time::Timestamp;
 use torrens_order::startup::{Answer, AnswerFault, Question, Startup};
 use torrens_order::{Order, OrderPublic, Verifier};
@@ -122,13 +123,16 @@ impl<H: Host> Replica<H> {
     /// ordered but not yet stored as executed.
     pub fn launch(launch: Launch<H>) -> (Self, Effects<H>) {
         let Launch { peer_id, recovery, tuning, mut signer, far_behind, nonces_ahead, verifier, rng, .. } = launch;
-        let Recovery { mut machine, order: recovered, own_last, forgot, mut heads, staged, .. } = recovery;
+        let Recovery { mut machine, order: mut recovered, own_last, forgot, mut heads, staged, .. } = recovery;
         // The process enrols before its first commit.
         let allows_bursts = machine.allows_enrolment_bursts();
         machine.core_mut().scheduler.set_ecdsa_enrolment_bursts(allows_bursts);
         let (epoch, seat) = (machine.epoch(), machine.membership().seat_of(peer_id));
         let public = Arc::new(tuning(machine.order_public()));
         let deciding = Deciding::new(&recovered.decisions);
+        let attestations = std::mem::take(&mut recovered.attestations);
+        let member_secret = launch.identity.member_secret().cloned();
+        let member_secret = member_secret.unwrap_or_else(|| Arc::new(MemberSecret::of(&launch.identity)));
         let (order, effects) = Order::observing(Arc::clone(&public), seat_in_order(seat, own_last, epoch), recovered);
         let is_reshared = machine.membership().committee.is_some();
         if is_reshared {
@@ -149,9 +153,11 @@ impl<H: Host> Replica<H> {
         // A state sync leaves no copy for peers, and a crash can interrupt one.
         let mut kept: Effects<H> =
             heads.exact_checkpoint().map(|height| Effect::KeepCopy { height }).into_iter().collect();
-        let heads = Heads::new(peer_id, public.network, keyring, launch.head_interval_ms, heads);
+        let mut heads = Heads::new(peer_id, public.network, keyring, launch.head_interval_ms, heads);
+        heads.load_attestations(Arc::clone(&member_secret), &machine.membership().rosters, &attestations);
         let sync = staged.map(|staged| Sync::resume(peer_id, staged));
         let sync = sync.filter(|sync| !heads.is_under_replaced_key(sync.signed()));
+        kept.extend(sync.as_ref().and_then(|sync| heads.keep_for_sync(*sync.signed())));
         let compared_at = machine.core().progress.height;
         let mut replica = Self {
             host: launch.host,
@@ -180,7 +186,8 @@ impl<H: Host> Replica<H> {
             signer,
             credentials: None,
             keeper: Keeper::default(),
-            identity: Arc::new(launch.identity),
+            identity: Arc::new(launch.identity.countersigned_by(Arc::clone(&member_secret))),
+            member_secret,
             statements: BTreeMap::new(),
             pool,
             asked: VecDeque::new(),
@@ -283,6 +290,7 @@ impl<H: Host> Replica<H> {
     /// state sync.
     pub fn inherit(&mut self, before: Self) -> Effects<H> {
         self.learn_head_keys(&before.heads.keyring().chain);
+        self.heads.trust_rosters(before.heads.trusted_rosters());
         self.heads.inherit_witnesses(before.heads);
         self.fence = before.fence.inherited();
         self.backpressure.lag = before.backpressure.lag;
@@ -322,16 +330,35 @@ impl<H: Host> Replica<H> {
         let may_answer = self.is_voting() && self.order.may_answer_start(self.startup.as_ref()?);
         let asker = self.seat_of(to).filter(|_| may_answer)?;
         let answer = self.order.answer_start(Question { asker, nonce });
-        Some(Effect::Send { to, message: PeerMessage::StartupAnswer(codec::encode(&answer)) })
+        let countersignature = self.countersigner().map(|member| member.countersign(&self.answer_message(&answer)));
+        Some(Effect::Send { to, message: PeerMessage::StartupAnswer(encode_with(&answer, countersignature.as_ref())) })
+    }
+
+    fn answer_message(&self, answer: &Answer) -> Digest {
+        let (network, graph) = (&self.public.network.0, self.public.epoch.to_be_bytes());
+        hash("torrens v1 start-up answer countersignature", &[network, &graph, &codec::encode(answer)])
+    }
+
+    /// Whether the answer has the countersignature that the current epoch needs, if any.
+    fn is_countersigned(&self, answer: &Answer, countersignature: Option<&Countersignature>) -> bool {
+        self.machine.membership().rosters.all.last().is_none_or(|roster| {
+            countersignature.is_some_and(|it| roster.is_signed_by(answer.answerer(), &self.answer_message(answer), it))
+                || FixedBug::AnswerCountersignatureUnchecked.is_planted()
+        })
     }
 
     pub(super) fn startup_answered(&mut self, from: ReplicaId, bytes: &[u8]) -> Effects<H> {
         if !self.is_unanswered(from) || !self.peer_budgets.may_check(from) {
             return Vec::new();
         }
+        let decoded = decode_with::<Answer, Countersignature>(bytes, MAX_STARTUP_ANSWER);
+        // A correct peer in another epoch countersigns another message, or none.
+        if decoded.as_ref().is_ok_and(|(answer, it)| !self.is_countersigned(answer, it.as_ref())) {
+            return Vec::new();
+        }
         let Some(startup) = &mut self.startup else { return Vec::new() };
-        let what = match codec::decode::<Answer>(bytes, MAX_STARTUP_ANSWER) {
-            Ok(answer) => match startup.receive(&answer) {
+        let what = match decoded {
+            Ok((answer, _)) => match startup.receive(&answer) {
                 // The answer is to a question from before the restart.
                 Ok(()) | Err(AnswerFault::Question) => return Vec::new(),
                 // Questions do not name their epoch.

@@ -38,7 +38,11 @@ impl<H: Host> Replica<H> {
         let member = self.speaker().unwrap_or(ReplicaId(MAX_REPLICAS as u8 - 1));
         let signed =
             SignedStatement::new(statement, &self.machine.core().network, Origin { member, made }, &self.identity);
-        let submission = H::check(&self.machine, &signed.to_bytes(), made)?;
+        let bytes = match self.countersigner() {
+            Some(member) => signed.to_countersigned_bytes(&self.machine.core().network, member),
+            None => signed.to_bytes(),
+        };
+        let submission = H::check(&self.machine, &bytes, made)?;
         self.submit(&submission)?;
         Ok(H::content(&submission).digest)
     }

@@ -72,7 +72,7 @@ impl<H: Host> Replica<H> {
     }
 
     fn newest_checkpoint(&self) -> Option<&SignedHead> {
-        let known = [self.heads.checkpoint(), self.heads.ahead()];
+        let known = [self.heads.checkpoint().filter(|_| !self.heads.has_missed_migration()), self.heads.ahead()];
         known
             .into_iter()
             .flatten()
@@ -122,7 +122,8 @@ impl<H: Host> Replica<H> {
                 steps
             }
         };
-        let mut effects = effects_of(steps);
+        let mut effects = Vec::from_iter(self.heads.keep_for_sync(signed));
+        effects.extend(effects_of(steps));
         effects.extend(self.drive_sync(Sync::ask));
         effects
     }

@@ -53,6 +53,7 @@ pub enum ReceiptError {
 
 impl Receipt {
     /// Verifies whichever row the receipt names. The other methods also check that it is the right one.
+    #[allow(clippy::disallowed_methods, reason = "services have no rosters")]
     pub fn verify(&self, genesis: &Genesis) -> Result<(), ReceiptError> {
         let (head, founding, network) = (&self.head.head, genesis.head_key(), genesis.network());
         if head.network != network {

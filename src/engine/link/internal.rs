@@ -3,5 +3,7 @@
 pub mod batched_write;
 pub mod client_state;
 pub mod durable;
+pub mod link_proof;
 
+pub use crate::peer::proof::MemberProofs;
 pub use crate::tls::provider as tls_provider;

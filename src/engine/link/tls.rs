@@ -266,6 +266,12 @@ fn spki(key: &PublicKey) -> Spki {
     bytes
 }
 
+/// A value that identifies this connection. `None` without ML-KEM: whoever breaks the curves could then take it over.
+pub(crate) fn post_quantum_binding<D>(connection: &rustls::ConnectionCommon<D>) -> Option<[u8; 32]> {
+    connection.negotiated_key_exchange_group().filter(|group| group.name() == rustls::NamedGroup::X25519MLKEM768)?;
+    connection.export_keying_material([0; 32], b"EXPORTER-torrens-link", None).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
@@ -307,6 +313,9 @@ mod tests {
             }
             assert!(!client.is_handshaking(), "{expected:?}");
             assert_eq!(client.negotiated_key_exchange_group().map(|group| group.name()), Some(expected.name()));
+            let Connection::Server(server) = server else { unreachable!() };
+            let can_prove = post_quantum_binding(&server).is_some();
+            assert_eq!(can_prove, expected.name() == X25519MLKEM768.name(), "{expected:?}");
         }
     }
 }

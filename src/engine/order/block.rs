@@ -4,6 +4,8 @@
 //! digest, a hash of the cluster id, the header and the payload. Validity depends only on the bytes and on
 //! [`OrderPublic`], never on local state or configuration, so all replicas agree on it. Validation verifies no share,
 //! not even the coin's ([`super::coins`] explains why that is safe), and treats the payload as opaque.
+//!
+//! In a post-quantum epoch, the author's ML-DSA signature on the digest and the first signature follows.
 
 use std::fmt;
 use std::ops::Range;
@@ -17,7 +19,8 @@ use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::CoinShare;
 use torrens_core::crypto::digest::{Digest, Domain};
-use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::crypto::ed25519::{FrequentKey, PublicKey, SecretKey, Signature};
+use torrens_core::internal::{FixedBug, MEMBER_SIGNATURE_BYTES};
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::time::Timestamp;
 
@@ -132,7 +135,9 @@ impl VerifiedBlock {
         let (block, signature) = Self::decode(public, bytes)?;
         block.check_header(public)?;
         let author = block.author();
-        let signed = public.identities[author.index()].verify(&signed_message(&block.digest), &signature);
+        let key = &public.identities[author.index()];
+        let countersignature = &block.bytes[block.payload.end + SIGNATURE_BYTES..];
+        let signed = is_signed(key, &block.digest, &signature, countersignature);
         if !signed && !planted(Mutant::SignatureUnchecked) {
             return Err(BlockFault::Signature(author));
         }
@@ -157,17 +162,21 @@ impl VerifiedBlock {
             return None;
         }
         let ((_epoch, round, author), _) = postcard::take_from_bytes::<(u64, u64, ReplicaId)>(bytes).ok()?;
-        let signed = bytes.len().checked_sub(SIGNATURE_BYTES)?;
-        Some(BlockRef { round, author, digest: digest(public, &bytes[..signed]) })
+        let (signed, ..) = split(bytes)?;
+        Some(BlockRef { round, author, digest: digest(public, signed) })
     }
 
-    /// Whether `bytes` end with `key`'s signature on the reference from [`Self::peek`]. The digest does not cover the
-    /// signature.
+    /// Whether `bytes` end with `key`'s signatures on the reference from [`Self::peek`]. The digest does not cover the
+    /// signatures.
     #[doc(hidden)]
     pub fn is_signed_by(bytes: &[u8], name: &BlockRef, key: &PublicKey) -> bool {
-        bytes
-            .last_chunk()
-            .is_some_and(|signature| key.verify(&signed_message(&name.digest), &Signature::from_bytes(*signature)))
+        Self::has_signatures_of(bytes, name, &FrequentKey::from(*key))
+    }
+
+    /// Unstable: like [`Self::is_signed_by`], for a key that may need a countersignature.
+    #[doc(hidden)]
+    pub fn has_signatures_of(bytes: &[u8], name: &BlockRef, key: &FrequentKey) -> bool {
+        split(bytes).is_some_and(|(_, signature, rest)| is_signed(key, &name.digest, &signature, rest))
     }
 
     /// The round that `bytes` claim, without any check.
@@ -187,7 +196,11 @@ impl VerifiedBlock {
         let mut bytes = codec::encode(&unsigned);
         let signed = bytes.len() - SIGNATURE_BYTES;
         let digest = digest(public, &bytes[..signed]);
-        bytes[signed..].copy_from_slice(&identity.sign(&signed_message(&digest)).to_bytes());
+        let signature = identity.sign(&signed_message(&digest));
+        bytes[signed..].copy_from_slice(&signature.to_bytes());
+        if let Some(member) = identity.member_secret().filter(|_| is_countersigned(public)) {
+            bytes.extend(member.sign(&countersigned_message(&digest, &signature)));
+        }
         Self { header: unsigned.header, digest, payload: signed - payload.len()..signed, bytes }
     }
 
@@ -208,10 +221,11 @@ impl VerifiedBlock {
         // The payload and the signature are raw bytes. Only the header and the payload length can be non-canonical.
         let length = wire.payload.0.len();
         let rest = codec::strip(&(&wire.header, length as u64), &bytes).ok_or(BlockFault::Encoding)?;
-        if rest.len() != length + SIGNATURE_BYTES {
+        let signatures = SIGNATURE_BYTES + if is_countersigned(public) { MEMBER_SIGNATURE_BYTES } else { 0 };
+        if rest.len() != length + signatures {
             return Err(BlockFault::Encoding);
         }
-        let signed = bytes.len() - SIGNATURE_BYTES;
+        let signed = bytes.len() - signatures;
         let payload = signed - length..signed;
         let (header, signature) = (wire.header, wire.signature);
         let digest = digest(public, &bytes[..signed]);
@@ -321,4 +335,32 @@ fn digest(public: &OrderPublic, signed: &[u8]) -> Digest {
 
 fn signed_message(digest: &Digest) -> Vec<u8> {
     [b"torrens v1 block signature\0".as_slice(), &digest.0].concat()
+}
+
+static COUNTERSIGNED: Domain = Domain::new("torrens v1 block countersignature");
+
+fn countersigned_message(digest: &Digest, signature: &Signature) -> Digest {
+    COUNTERSIGNED.hash(&[&digest.0, &signature.to_bytes()])
+}
+
+/// Either every member of an epoch has a post-quantum key, or none has.
+fn is_countersigned(public: &OrderPublic) -> bool {
+    public.identities.first().is_some_and(|key| key.member_key().is_some())
+}
+
+fn is_signed(key: &FrequentKey, digest: &Digest, signature: &Signature, countersignature: &[u8]) -> bool {
+    key.verify(&signed_message(digest), signature)
+        && key.member_key().map_or(countersignature.is_empty(), |member| {
+            member.verify(&countersigned_message(digest, signature), countersignature)
+                || FixedBug::BlockCountersignatureUnchecked.is_planted()
+        })
+}
+
+/// Splits a block of any epoch into what its digest covers, its signature, and its countersignature or nothing.
+fn split(bytes: &[u8]) -> Option<(&[u8], Signature, &[u8])> {
+    let is_countersigned = bytes.len() > MEMBER_SIGNATURE_BYTES
+        && postcard::take_from_bytes::<Wire>(bytes).is_ok_and(|(_, rest)| rest.len() == MEMBER_SIGNATURE_BYTES);
+    let (bytes, rest) = bytes.split_at(bytes.len() - if is_countersigned { MEMBER_SIGNATURE_BYTES } else { 0 });
+    let (signed, signature) = bytes.split_last_chunk()?;
+    Some((signed, Signature::from_bytes(*signature), rest))
 }

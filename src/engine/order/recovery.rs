@@ -123,6 +123,9 @@ pub struct Recovered {
     /// Unstable: the encoded recovery decisions with which this replica has abandoned graphs.
     #[doc(hidden)]
     pub decisions: Vec<u8>,
+    /// Unstable: the rows with the attestations of signed state roots.
+    #[doc(hidden)]
+    pub attestations: torrens_core::rows::TableRows,
 }
 
 impl Recovered {

@@ -85,7 +85,7 @@ pub struct Cut {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Participant {
-    /// The member's approval key, and the previous one while that is still valid.
+    /// The member's approval key, and the previous one while that is still valid. Its block key stands in for a post-quantum one.
     pub approval_keys: Vec<PublicKey>,
     /// `None` if its replica takes no part.
     pub nonce: Option<[u8; 32]>,
@@ -141,6 +141,8 @@ pub enum Refusal {
     Approvals,
     #[error("a member has approved too many attempts: restart the replica")]
     TooMany,
+    #[error("this is not the member's approval key, which --approval-key FILE must name")]
+    Unauthorized,
 }
 
 impl Terms {

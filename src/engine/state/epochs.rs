@@ -45,6 +45,7 @@ pub use self::transition::{Epochal, Held, PreviousEpoch};
 pub(crate) use self::transition::{start_resharing, step};
 use crate::decision::Record;
 use crate::membership::Member;
+use crate::rosters::{Attestations, MemberKeys};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{HeadShare, HeadSignature};
 use torrens_core::time::Timestamp;
@@ -82,6 +83,14 @@ pub struct Epochs {
     /// The forced recoveries, oldest first. Stored in [`DECISIONS_ROW`](crate::decision::DECISIONS_ROW).
     #[serde(skip)]
     pub decisions: Vec<Record>,
+    /// Unstable: stored in [`MEMBER_KEYS_ROW`](crate::rosters::MEMBER_KEYS_ROW).
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub member_keys: MemberKeys,
+    /// Unstable: for each roster but the first. Each has a row of its own.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub roster_endorsements: Vec<std::sync::Arc<Attestations>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -127,6 +127,9 @@ fn run<M: Machine>(machine: &mut M, held: Held<M::Vote, M::Part>, last: &Commit,
         execute_block(machine, block, &moment, executed);
     }
     crate::epochs::start_resharing(machine, executed);
+    if machine.retries_selections() {
+        machine.core_mut().keys.retry_selections(&coin.0);
+    }
     let core = machine.core_mut();
     core.keys.advance(&coin.0, &mut core.scheduler);
     crate::epochs::step(machine, executed);

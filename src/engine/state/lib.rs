@@ -21,6 +21,8 @@ pub mod message;
 pub mod payload;
 pub mod progress;
 pub mod rank;
+#[doc(hidden)]
+pub mod rosters;
 pub mod sealed;
 mod seat_map;
 pub mod service;

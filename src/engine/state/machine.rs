@@ -11,6 +11,7 @@ use crate::epochs::{Epochs, MemberCard};
 use crate::membership::Membership;
 use crate::payload::Attachment;
 use crate::progress::{DamagedState, PROGRESS_ROW, Progress};
+use crate::rosters::{MEMBER_KEYS_ROW, MemberKeys, load_endorsements};
 use crate::sealed::Sealed;
 use crate::sealed::backlog::Backlog;
 use crate::sealed::stored::TICKET_ROW;
@@ -187,6 +188,12 @@ pub trait Machine: Sized + 'static {
         false
     }
 
+    /// Unstable: whether every commit calls [`Keys::retry_selections`].
+    #[doc(hidden)]
+    fn retries_selections(&self) -> bool {
+        false
+    }
+
     /// Whether a forced recovery takes a signed [decision](crate::decision), instead of skipping the start-up rule.
     fn recovers_by_decision(&self) -> bool {
         false
@@ -271,6 +278,13 @@ impl<M: Machine> Core<M> {
         if let Some(row) = meta.get(DECISIONS_ROW) {
             let decisions = Record::from_row(row).ok_or_else(|| DamagedState::missing("recovery decisions"))?;
             Arc::make_mut(&mut self.epochs).decisions = decisions;
+        }
+        if let Some(row) = meta.get(MEMBER_KEYS_ROW) {
+            let keys = MemberKeys::from_row(row).ok_or_else(|| DamagedState::missing("member keys"))?;
+            let endorsements = load_endorsements(meta, &membership.rosters);
+            let epochs = Arc::make_mut(&mut self.epochs);
+            epochs.member_keys = keys;
+            epochs.roster_endorsements = endorsements.ok_or_else(|| DamagedState::missing("roster endorsements"))?;
         }
         if let Some(committee) = &membership.committee {
             self.committee = committee.clone();

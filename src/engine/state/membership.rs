@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::epochs::HeadKeyChain;
 use crate::limits::{REVISIONS_PER_EPOCH, REVISIONS_PER_RESHARING};
+use crate::rosters::Rosters;
 pub use crate::seat_map::SeatMap;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, UncheckedCommittee};
@@ -34,6 +35,10 @@ pub struct Membership {
     pub head_keys: HeadKeyChain,
     /// The key that requests are sealed to, if it has replaced that of the genesis.
     pub sealing_key: Option<Vec<u8>>,
+    /// Unstable: stored in [`ROSTERS_ROW`](crate::rosters::ROSTERS_ROW), because the encoding of the other fields is released.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub rosters: Rosters,
 }
 
 /// A member or newcomer. Its name and addresses are `None` if the genesis has none and no change has set them.
@@ -66,8 +71,8 @@ impl Membership {
     /// The membership of a genesis. Assigns the peer ids.
     pub fn founding(mut members: Vec<Member>) -> Self {
         members.iter_mut().zip(0..).for_each(|(member, seat)| member.peer_id = ReplicaId(seat));
-        let (committee, joining, former, head_keys, sealing_key) = Default::default();
-        Self { revision: 0, epoch: 0, committee, members, joining, former, head_keys, sealing_key }
+        let (committee, joining, former, head_keys, sealing_key, rosters) = Default::default();
+        Self { revision: 0, epoch: 0, committee, members, joining, former, head_keys, sealing_key, rosters }
     }
 
     /// Decodes the start of [`CONFIGURATION_ROW`]. Validating a hostile failure structure can take minutes, so

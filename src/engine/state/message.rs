@@ -26,8 +26,9 @@
 
 use crate::limits::{
     MAX_ANSWERED_BLOCKS, MAX_BLOCK_MESSAGE, MAX_BLOCKS_ANSWER, MAX_CEREMONY_MESSAGE, MAX_ENVELOPE, MAX_FETCH,
-    MAX_HEAD_MESSAGE, MAX_OPERATION, MAX_REPLICAS, MAX_STARTUP_ANSWER, SYNC_CHUNK,
+    MAX_OPERATION, MAX_REPLICAS, MAX_STARTUP_ANSWER, SYNC_CHUNK,
 };
+use crate::rosters::MAX_ATTESTED_HEAD;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_order::BlockRef;
@@ -182,8 +183,8 @@ impl PeerMessage {
             4 => Self::StartupAnswer(checked_bytes("bytes in a start-up reply", rest, MAX_STARTUP_ANSWER)?),
             5 => Self::Operation(checked_bytes("bytes in an operation", rest, MAX_OPERATION)?),
             15 => Self::Envelope(checked_bytes("bytes in a sealed operation", rest, MAX_ENVELOPE)?),
-            6 => Self::HeadShare(checked_bytes("bytes in a state root signature share", rest, MAX_HEAD_MESSAGE)?),
-            7 => Self::Head(checked_bytes("bytes in a signed state root", rest, MAX_HEAD_MESSAGE)?),
+            6 => Self::HeadShare(checked_bytes("bytes in a state root signature share", rest, MAX_ATTESTED_HEAD)?),
+            7 => Self::Head(checked_bytes("bytes in a signed state root", rest, MAX_ATTESTED_HEAD)?),
             8 => Self::HeadQuery { height: decode_number(rest)? },
             9 | 10 => decode_state(kind, rest)?,
             11 => Self::StateRefusal { height: decode_number(rest)? },
@@ -207,8 +208,8 @@ impl PeerMessage {
             Self::StartupAnswer(answer) => within("bytes in a start-up reply", answer.len(), MAX_STARTUP_ANSWER),
             Self::Operation(operation) => within("bytes in an operation", operation.len(), MAX_OPERATION),
             Self::Envelope(envelope) => within("bytes in a sealed operation", envelope.len(), MAX_ENVELOPE),
-            Self::HeadShare(share) => within("bytes in a state root signature share", share.len(), MAX_HEAD_MESSAGE),
-            Self::Head(head) => within("bytes in a signed state root", head.len(), MAX_HEAD_MESSAGE),
+            Self::HeadShare(share) => within("bytes in a state root signature share", share.len(), MAX_ATTESTED_HEAD),
+            Self::Head(head) => within("bytes in a signed state root", head.len(), MAX_ATTESTED_HEAD),
             Self::HeadQuery { .. } | Self::StateQuery { .. } | Self::StateRefusal { .. } => Ok(()),
             Self::StateAnswer { bytes, .. } => within("bytes in a state sync reply", bytes.len(), SYNC_CHUNK),
             Self::Ceremony(step) => within("bytes in a ceremony message", step.len(), MAX_CEREMONY_MESSAGE),
@@ -360,8 +361,8 @@ mod tests {
             PeerMessage::StartupAnswer(vec![0; MAX_STARTUP_ANSWER + 1]),
             PeerMessage::Operation(vec![0; MAX_OPERATION + 1]),
             PeerMessage::Envelope(vec![0; MAX_ENVELOPE + 1]),
-            PeerMessage::HeadShare(vec![0; MAX_HEAD_MESSAGE + 1]),
-            PeerMessage::Head(vec![0; MAX_HEAD_MESSAGE + 1]),
+            PeerMessage::HeadShare(vec![0; MAX_ATTESTED_HEAD + 1]),
+            PeerMessage::Head(vec![0; MAX_ATTESTED_HEAD + 1]),
             PeerMessage::StateAnswer { height: 0, part: StatePart::Manifest, bytes: vec![0; SYNC_CHUNK + 1] },
         ] {
             assert!(matches!(message.encode(), Err(MessageError::TooMany { .. })));

@@ -13,12 +13,14 @@ use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::internal::{COUNTERSIGNATURE_BYTES, Countersignature, MemberSecret};
 use torrens_core::time::Timestamp;
 
 /// The prefix of an encoded [`SignedStatement`].
 const MARK: &[u8; 32] = b"torrens: statement of a replica ";
 
 static SIGNED: Domain = Domain::new("torrens v1 statement");
+static COUNTERSIGNED: Domain = Domain::new("torrens v1 statement countersignature");
 
 /// Who made a statement, and when.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,6 +44,14 @@ pub fn is_statement(bytes: &[u8]) -> bool {
     bytes.starts_with(MARK)
 }
 
+/// Unstable: whether an encoded statement ends with the countersignature of this identity.
+#[doc(hidden)]
+pub fn is_countersigned_by(bytes: &[u8], network: &Digest, identity: &PublicKey) -> bool {
+    bytes.split_last_chunk::<COUNTERSIGNATURE_BYTES>().is_some_and(|(signed, countersignature)| {
+        Countersignature(countersignature.to_vec()).verify(identity, &COUNTERSIGNED.hash(&[&network.0, signed]))
+    })
+}
+
 impl<T: Serialize + DeserializeOwned> SignedStatement<T> {
     /// Signs a statement. `key` is the member's block-signing key.
     pub fn new(statement: T, network: &Digest, origin: Origin, key: &SecretKey) -> Self {
@@ -58,6 +68,20 @@ impl<T: Serialize + DeserializeOwned> SignedStatement<T> {
 
     pub fn to_bytes(&self) -> Vec<u8> {
         [&MARK[..], &codec::encode(self)].concat()
+    }
+
+    /// Unstable: the encoding in a post-quantum epoch.
+    #[doc(hidden)]
+    pub fn to_countersigned_bytes(&self, network: &Digest, member: &MemberSecret) -> Vec<u8> {
+        let bytes = self.to_bytes();
+        let Countersignature(countersignature) = member.countersign(&COUNTERSIGNED.hash(&[&network.0, &bytes]));
+        [bytes, countersignature].concat()
+    }
+
+    /// Unstable: the inverse of [`Self::to_countersigned_bytes`]. It verifies nothing.
+    #[doc(hidden)]
+    pub fn from_countersigned_bytes(bytes: &[u8]) -> Option<Self> {
+        Self::from_bytes(bytes.split_last_chunk::<COUNTERSIGNATURE_BYTES>()?.0)
     }
 
     /// [`is_statement`].

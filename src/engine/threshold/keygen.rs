@@ -36,6 +36,7 @@ use torrens_core::crypto::coin::CoinPublic;
 use torrens_core::crypto::dealing::Suite;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ecdsa::{EcdsaPublic, P384};
+use torrens_core::internal::FixedBug;
 use torrens_core::label::Label;
 
 /// The cluster's threshold keys, apart from an RSA key, and their sharings. Cheap to clone.
@@ -257,12 +258,27 @@ impl<L: Label> Keys<L> {
 
     /// Follows the statements of a commit: selects dealers, makes keys ready, and adds them to a handover.
     pub fn advance(&mut self, coin: &[u8; 32], scheduler: &mut Scheduler<L>) {
-        let changed = self.changed.keys().filter_map(|number| Some((*number, self.keys.get(number)?.advanced(coin)?)));
-        for (number, key) in changed.collect::<Vec<_>>() {
-            self.put(number, Some(key));
-        }
+        self.advance_keys(self.changed.keys().copied().collect(), coin);
         self.reshare_signing_keys();
         self.update_scheduler(scheduler);
+    }
+
+    /// Unstable: precedes [`Self::advance`], and tries again to select dealings for the keys that this commit has not
+    /// changed. A selection fails if a dealer has predicted the coin, and made a share zero.
+    #[doc(hidden)]
+    pub fn retry_selections(&mut self, coin: &[u8; 32]) {
+        let is_stuck = |(number, key): &(&KeyNumber, &Arc<Key<L>>)| {
+            !key.is_selected() && !self.changed.contains_key(*number) && !FixedBug::SelectionNotRetried.is_planted()
+        };
+        self.advance_keys(self.keys.iter().filter(is_stuck).map(|(number, _)| *number).collect(), coin);
+    }
+
+    fn advance_keys(&mut self, numbers: Vec<KeyNumber>, coin: &[u8; 32]) {
+        for number in numbers {
+            if let Some(key) = self.keys.get(&number).and_then(|key| key.advanced(coin)) {
+                self.put(number, Some(key));
+            }
+        }
     }
 
     /// Records in the sharings that this commit has started a digest that no other history of the log has.

@@ -27,6 +27,7 @@ pub fn check_distinct(members: &[Card]) -> Result<(), PlanError> {
             let shared = [
                 (card.identity == other.identity || card.link == other.link, "key"),
                 (card.transport == other.transport, "key"),
+                (card.post_quantum_key().is_some_and(|key| other.post_quantum_key() == Some(key)), "key"),
                 (card.facts.peers == other.facts.peers, "peer address"),
                 (card.facts.http == other.facts.http, "API address"),
                 (card.facts.dns == other.facts.dns, "DNS address"),

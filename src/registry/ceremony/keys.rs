@@ -216,6 +216,7 @@ pub fn assemble(
     bundles: &Bundles,
 ) -> Result<(Genesis, Shares), Flaw> {
     match draft(plan, me, secret, bundles)? {
+        Draft { .. } if plan.is_post_quantum() => Err(nothing(&"only a ceremony collects the post-quantum keys")),
         Draft { genesis, shares, .. } if plan.dealer().is_some() => Ok((genesis, shares)),
         Draft { .. } => Err(nothing(&"without a dealer, the members must sign the CA's certificates together")),
     }

@@ -18,6 +18,7 @@ use torrens_machine::authorities;
 use torrens_machine::genesis::{GenesisError, check_policy, crl_urls};
 use torrens_registry::ca::root::AuthorityError;
 use torrens_registry::directory::rules;
+use torrens_registry::internal::post_quantum::MAX_ROSTER_MEMBERS;
 use torrens_registry::signing::keyring::ZoneAlgorithm;
 use torrens_registry::signing::policy::Policy;
 use torrens_zone::master::ZoneFile;
@@ -148,6 +149,27 @@ impl Plan {
     /// Unstable: whether the CA's keys are P-384.
     pub fn has_p384_ca(&self) -> bool {
         self.authority_dealer == NO_DEALER_P384
+    }
+
+    /// Unstable: why the cluster will not be post-quantum, or `None` if it will.
+    #[doc(hidden)]
+    pub fn post_quantum_obstacle(&self) -> Option<String> {
+        if self.rules < rules::WITH_POST_QUANTUM_KEYS {
+            Some(format!("that needs protocol version {}", rules::WITH_POST_QUANTUM_KEYS))
+        } else if self.members.len() > MAX_ROSTER_MEMBERS {
+            Some(format!("it has more than {MAX_ROSTER_MEMBERS} members"))
+        } else if !self.registry.is_post_quantum() {
+            Some("its registry key is a curve key".into())
+        } else {
+            let card = self.members.iter().find(|card| card.post_quantum_key().is_none())?;
+            Some(format!("the card of {} has no post-quantum key", card.facts.name))
+        }
+    }
+
+    /// Unstable: whether the genesis will have member keys.
+    #[doc(hidden)]
+    pub fn is_post_quantum(&self) -> bool {
+        self.post_quantum_obstacle().is_none()
     }
 
     /// The rounds that follow the dealings, if there is no dealer.

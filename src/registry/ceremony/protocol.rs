@@ -18,13 +18,13 @@ use super::share_check;
 use super::statement::{Commitments, KINDS, Signed, Statement, digest_of, has_said, session_of};
 use super::transcript::{Contribution, Fault, Transcript};
 use crate::limits::MAX_CEREMONY_MESSAGE;
-use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::dealing::Complaint;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ecdsa::{P256, P384};
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::crypto::shoup::{RsaPublic, RsaShare};
+use torrens_core::internal::{Countersignature, FixedBug, MemberKey, MemberSecret, decode_with, encode_with};
 use torrens_machine::genesis::Genesis;
 
 /// What the keys came to: to be stored before it is agreed to.
@@ -90,6 +90,8 @@ struct Received {
     /// Digest of what it has seen.
     seen: Option<Digest>,
     dealt: Option<Bundle>,
+    /// Comes with the dealing, if the plan is post-quantum.
+    member_key: Option<MemberKey>,
     tried: Option<Vec<RsaShare>>,
     complaint: Option<(Digest, ReplicaId, Key, Complaint)>,
     agreed: Option<Agreement>,
@@ -286,17 +288,25 @@ impl Ceremony {
         if self.is_over || from == self.me || !self.plan.committee.contains(from) {
             return Vec::new();
         }
-        let signed: Option<Signed> = codec::decode(bytes, MAX_CEREMONY_MESSAGE).ok();
+        let decoded = decode_with::<Signed, Countersignature>(bytes, MAX_CEREMONY_MESSAGE).ok();
+        let (signed, countersignature) = decoded.filter(|(_, it)| it.is_none() || self.plan.is_post_quantum()).unzip();
         if let Some(signed) = signed.as_ref().filter(|_| self.plan.dealer().is_none())
             && let Some(contribution) = Contribution::open(signed, &self.plan)
         {
             return self.receive_contribution(signed.author, contribution, bytes);
         }
         let opened = signed.and_then(|signed| Some((signed.open(&self.plan)?, signed)));
-        let Some((statement, Signed { author, signature, .. })) = opened else {
+        let Some((statement, signed)) = opened else {
             return self.stop(from, "sent a message without a valid signature");
         };
+        let Signed { author, signature, .. } = signed;
         let kind = statement.kind();
+        let member_key = countersignature.flatten().and_then(|it| it.signer(&signed.member_key_message(&self.plan)));
+        let expected = self.plan.members[author.index()].post_quantum_key().filter(|_| self.is_countersigned(kind));
+        if member_key.as_ref().map(MemberKey::identity) != expected && !FixedBug::FoundingKeyUnchecked.is_planted() {
+            // Whoever relays a message can replace its countersignature, so this is no evidence against the author.
+            return self.stop(from, "sent a dealing without the post-quantum key on its author's card");
+        }
         if author == self.me {
             return Vec::new();
         }
@@ -318,6 +328,7 @@ impl Ceremony {
                     return Vec::new();
                 }
                 received.dealt.get_or_insert(*bundle);
+                received.member_key = member_key;
             }
             Statement::Try(_) if self.plan.dealer().is_none() => {
                 return self.stop(author, "sent RSA signature shares, but the plan has no RSA keys");
@@ -441,7 +452,11 @@ impl Ceremony {
         {
             return Vec::new();
         }
-        match keys::draft(&self.plan, self.me, &self.keys.transport, &self.bundles()) {
+        let mut draft = keys::draft(&self.plan, self.me, &self.keys.transport, &self.bundles());
+        if let Ok(Draft { genesis, .. }) = &mut draft {
+            genesis.set_member_keys(self.received.values().filter_map(|it| it.member_key.clone()).collect());
+        }
+        match draft {
             Ok(Draft { genesis, shares, uncertified: Some(keys) }) => {
                 let transport = Transport { keys: self.plan.transport_keys(), secret: &self.keys.transport };
                 match Certification::new(&self.plan, session, &genesis, keys, transport) {
@@ -599,9 +614,18 @@ impl Ceremony {
         self.received.get_mut(&self.me).expect("there is one for each member")
     }
 
+    fn is_countersigned(&self, kind: usize) -> bool {
+        kind == Statement::DEAL && self.plan.is_post_quantum()
+    }
+
     fn say(&mut self, statement: &Statement) -> (Effect, Signature) {
         let signed = Signed::new(&self.plan.digest, statement, self.me, &self.keys.identity);
-        let bytes = codec::encode(&signed);
+        let countersignature = self.is_countersigned(statement.kind()).then(|| {
+            let secret = MemberSecret::of(&self.keys.identity);
+            self.own_statements().member_key = Some(secret.public());
+            secret.countersign(&signed.member_key_message(&self.plan))
+        });
+        let bytes = encode_with(&signed, countersignature.as_ref());
         self.own_statements().signed[statement.kind()] = Some(bytes.clone());
         (Effect::Broadcast(bytes), signed.signature)
     }

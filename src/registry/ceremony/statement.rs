@@ -72,6 +72,11 @@ fn signed(plan: &Digest, statement: &[u8]) -> Digest {
 }
 
 impl Signed {
+    /// What a founder of a post-quantum cluster countersigns beside its dealing, to hand over its member key.
+    pub(crate) fn member_key_message(&self, plan: &Plan) -> Digest {
+        hash("torrens v1 ceremony member key", &[&signed(&plan.digest, &self.statement).0])
+    }
+
     pub fn new(plan: &Digest, statement: &Statement, author: ReplicaId, key: &SecretKey) -> Self {
         Self::from_bytes(plan, codec::encode(statement), author, key)
     }

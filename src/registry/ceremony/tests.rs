@@ -2,6 +2,7 @@
 
 mod dealerless;
 pub(crate) mod p384;
+mod post_quantum;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -110,9 +111,17 @@ impl World {
     }
 
     fn with_plan(seed: u64, change: impl FnOnce(&mut Plan)) -> Self {
+        Self::with_cards(seed, Card::new, change)
+    }
+
+    fn with_cards(
+        seed: u64,
+        card: fn(Facts, &MemberKeys) -> Result<Card, CardError>,
+        change: impl FnOnce(&mut Plan),
+    ) -> Self {
         let mut rng = ChaCha20Rng::seed_from_u64(seed);
         let keys: Vec<_> = (0..4).map(|_| Arc::new(MemberKeys::generate(&mut rng))).collect();
-        let cards = (0..).zip(&keys).map(|(id, keys)| Card::new(facts(id), keys).unwrap());
+        let cards = (0..).zip(&keys).map(|(id, keys)| card(facts(id), keys).unwrap());
         let mut plan = plan(cards.collect());
         change(&mut plan);
         let plan = Arc::new(plan);

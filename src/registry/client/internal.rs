@@ -18,13 +18,20 @@ pub use crate::owning::key_titles::{KeyPage, Role, TitleSummary};
 pub use crate::relying::authorities::root_usage::{DependentCertificate, RootUsage};
 pub use crate::report::events::{AccessEvent, EventKind, EventPage, TitleEvent};
 pub use crate::signing::description::{Description, describe, new_owner};
-pub use crate::signing::keyfile::locked::{LOCKED_KEY_LABEL, set_key_unlocker};
+pub use crate::signing::keyfile::locked::{KeyLabels, set_key_unlocker};
 pub use torrens_link::internal::{client_state, durable};
 pub use torrens_state::decision;
 
 /// Lists the first few of `count` items.
 pub fn some_of(items: &[String], count: usize) -> String {
     crate::report::some_of(items, count)
+}
+
+/// The post-quantum cluster file, and attested proofs.
+pub mod post_quantum {
+    pub use crate::connecting::configuration::{ATTESTED_PROOF_PATH, AttestedProof};
+    pub use crate::connecting::post_quantum::{FILE, QUERY, saved_file};
+    pub use crate::report::receipt::ATTESTED_VERSION;
 }
 
 /// The signed changes of a title's keys.

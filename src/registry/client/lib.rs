@@ -248,6 +248,9 @@ impl Client {
     }
 
     fn not_confirmed(&self, mut why: String) -> NotConfirmed {
+        if let Some(error) = self.state_error() {
+            return NotConfirmed { timeout: self.timeout, why: error.to_string() };
+        }
         let errors = self.cluster().committee.ids().filter_map(|seat| Some((seat, self.connection_error(seat)?)));
         // Each error has one cause for each route. Replicas can share a cause, such as a proxy that is down.
         let mut causes: Vec<(String, ReplicaSet)> = Vec::new();

@@ -2,11 +2,14 @@
 
 mod founders;
 mod founding_keys;
+mod post_quantum;
 
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use self::founding_keys::{FoundingCurve, FoundingKeys};
+#[doc(hidden)]
+pub use self::post_quantum::{INVITATION_KEY_RTYPE, mark_invitation_key};
 use crate::ca::authorities::{AuthorityPublic, RootPublic};
 use crate::inheritance::Predecessor;
 use crate::limits::{MAX_CRL_URLS, MAX_GENESIS};
@@ -92,7 +95,8 @@ impl GenesisZone {
         let records = self.records.iter().filter(|(_, rrset)| rrset.rtype != Quota::RTYPE);
         let records = records
             .filter(|(_, rrset)| !founding_keys::RTYPES.contains(&rrset.rtype) && rrset.rtype != founders::RTYPE);
-        let records = records.filter(|(_, rrset)| rrset.rtype != Predecessor::RTYPE);
+        let records = records
+            .filter(|(_, rrset)| rrset.rtype != Predecessor::RTYPE && !post_quantum::RTYPES.contains(&rrset.rtype));
         let records = records.filter(|(_, rrset)| rrset.rtype != Denial::RTYPE && rrset.rtype != Algorithm::RTYPE);
         let records = records.filter(|(_, rrset)| rrset.rtype != PrimaryPolicy::RTYPE && rrset.rtype != Titles::RTYPE);
         let records = records.filter(|(_, rrset)| Safeguards::from_rrset(rrset).is_none());
@@ -342,8 +346,9 @@ impl Genesis {
         let heads = dealt_here(self.heads.committee(), "heads");
         let sealing = dealt_here(self.sealing.committee(), "sealed operations");
         let authority = (self.are_ca_keys_sound(), "CA key".to_owned());
+        let members = (self.are_member_keys_sound(), "member keys".to_owned());
         let zones = self.zones.iter().map(|zone| (zone.key.suits(&self.committee), format!("key of {}", zone.apex)));
-        match [coin, heads, sealing, authority].into_iter().chain(zones).find(|(suits, _)| !suits) {
+        match [coin, heads, sealing, authority, members].into_iter().chain(zones).find(|(suits, _)| !suits) {
             Some((_, key)) => Err(GenesisError::Structure { key, structure: self.committee.to_string() }),
             None => Ok(()),
         }

@@ -41,6 +41,7 @@ use torrens_registry::governance::epochs::RotationStatement;
 use torrens_registry::internal::post_quantum::size_for_pacing;
 use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_registry::signing::{Assignment, KeyId, ShareEntry, Signer};
+use torrens_state::rosters::RosterStatement;
 use torrens_zone::name::Name;
 
 pub use self::absence::Absence;
@@ -134,6 +135,10 @@ impl Host for RegistryHost {
 
     fn proves_fault(refusal: &AdmissionError) -> bool {
         refusal.follows_from_bytes()
+    }
+
+    fn roster_statement(statement: RosterStatement) -> Option<Statement> {
+        Some(Statement::Roster(statement))
     }
 
     fn rotation_statement(statement: RotationStatement) -> Option<Statement> {

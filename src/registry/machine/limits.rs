@@ -111,7 +111,7 @@ const _: () = assert!(MAX_CERTIFICATES_PER_TITLE / CERTIFICATES_PER_KEY_CHANGE =
 // --- Key generation in a running cluster ---
 
 const _: () = assert!(32 * (MAX_SHARES_PER_REPLICA * MAX_REPLICAS / 2 + MAX_SHARING_ROWS) + 256 < KEY_STATEMENT_BYTES);
-const _: () = assert!(KEY_STATEMENT_BYTES + 1024 <= MAX_OPERATION);
+const _: () = assert!(KEY_STATEMENT_BYTES + 1024 + torrens_core::internal::COUNTERSIGNATURE_BYTES <= MAX_OPERATION);
 
 // --- Titles and operations ---
 

@@ -21,6 +21,7 @@ pub use crate::directory::strict_succession::strictly_after;
 pub use crate::governance::authorities::installation::{ChainContext, ChainInstallation, ChainOutcome};
 pub use crate::governance::authorities::retirement::PlannedRetirement;
 pub use crate::governance::epochs::report::{EpochReply, KeyOwner};
+pub use crate::governance::migration::Migration;
 pub use crate::governance::note::{Note, SignedNote, VerifiedNote};
 pub use crate::governance::objection::Objection;
 pub use crate::governance::quota::QuotaChange;
@@ -47,9 +48,9 @@ pub mod post_quantum {
     pub use crate::directory::claim::{claim_text, parse_claim};
     pub use crate::directory::exported_keys::imports_post_quantum_key;
     pub use crate::directory::invitation::INVITATION_KEY_ROW;
-    pub use crate::directory::post_quantum::{
-        is_owner_key, mentions_post_quantum_key, signature_overhead, size_for_pacing,
-    };
+    pub use crate::directory::post_quantum::{is_owner_key, mentions_post_quantum_key, signature_overhead};
+    pub use crate::pacing::size_for_pacing;
+    pub use torrens_state::rosters::MAX_ROSTER_MEMBERS;
 }
 
 /// What signed pins and deeds verify.

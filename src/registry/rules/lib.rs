@@ -16,5 +16,6 @@ pub mod governance;
 #[doc(hidden)]
 pub mod internal;
 pub mod limits;
+mod pacing;
 pub mod protocol;
 pub mod signing;

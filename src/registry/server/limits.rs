@@ -366,6 +366,8 @@ pub const MAX_ENVELOPES_REMEMBERED: usize = 1024;
 
 /// Bytes of a response on the log's routes: a page, or a part of a checkpoint.
 pub const MAX_LOG_PAGE: usize = 3 * MAX_BLOCK_MESSAGE + 2 * SYNC_CHUNK;
+/// Signed roots whose attestations an auditor keeps until it has reproduced them, at up to 50 KB each.
+pub(crate) const AUDIT_ATTESTED_ROOTS: usize = 256;
 /// Bytes of a request for named blocks.
 pub const MAX_LOG_REQUEST: usize = 64 * MAX_FETCH;
 /// MiB of blocks that a replica keeps for auditors by default. Over eight days, that is 175 KiB for each of 3,000 daily

@@ -18,6 +18,7 @@ use torrens_core::crypto::coin::{self, CoinMemory, CoinSecret};
 use torrens_core::crypto::ed25519::{SecretKey, SignatureMemory};
 use torrens_core::crypto::frost::{self, FrostMemory, FrostSecret};
 use torrens_core::crypto::shoup::{self, RsaPublic, RsaSecret, SafePrime};
+use torrens_core::internal::{MemberSecret, OwnerKey};
 use torrens_core::time::Timestamp;
 use torrens_driver::heads::{HeadSigning, ThresholdKey};
 pub use torrens_harness::START_MS;
@@ -99,14 +100,22 @@ impl Keyring {
     }
 
     pub fn network(&self, committee: &Committee, zones: Zones) -> Arc<Network> {
-        self.network_at(committee, zones, rules::NEWEST)
+        self.network_at(committee, zones, rules::NEWEST, false)
     }
 
     /// The cluster whose genesis has this protocol version.
-    pub(crate) fn network_at(&self, committee: &Committee, zones: Zones, version: u16) -> Arc<Network> {
+    pub(crate) fn network_at(
+        &self,
+        committee: &Committee,
+        zones: Zones,
+        version: u16,
+        is_post_quantum: bool,
+    ) -> Arc<Network> {
         let mut dealt = self.dealt.lock().unwrap_or_else(PoisonError::into_inner);
-        let network = dealt.entry(codec::encode(&(committee, zones, version)));
-        Arc::clone(network.or_insert_with(|| Arc::new(Network::deal(committee.clone(), zones, version, self.primes))))
+        let network = dealt.entry(codec::encode(&(committee, zones, version, is_post_quantum)));
+        Arc::clone(network.or_insert_with(|| {
+            Arc::new(Network::deal(committee.clone(), zones, version, is_post_quantum, self.primes))
+        }))
     }
 }
 
@@ -135,7 +144,7 @@ struct Secrets {
 }
 
 impl Network {
-    fn deal(committee: Committee, wanted: Zones, version: u16, primes: Primes) -> Self {
+    fn deal(committee: Committee, wanted: Zones, version: u16, is_post_quantum: bool, primes: Primes) -> Self {
         let mut rng = ChaCha20Rng::seed_from_u64(committee.len() as u64);
         let [dealt, root_key] = [0, 1].map(|key| {
             let (p, q) = primes.get(key);
@@ -159,7 +168,7 @@ impl Network {
         let (authority, root, _) = certify_dealt(&dealt, Some(&root_key), facts, &mut rng).expect("valid facts");
         let publics: Vec<_> = identities.iter().map(SecretKey::public).collect();
         let (head_key, head_shares) = heads::deal(&committee, &mut rng);
-        let genesis = Genesis {
+        let mut genesis = Genesis {
             rules: version,
             created: Timestamp(START_MS),
             committee: committee.clone(),
@@ -169,12 +178,15 @@ impl Network {
             heads: head_key,
             sealing,
             zones,
-            registry: SecretKey::generate(&mut rng).public(),
+            registry: OwnerKey::generate(is_post_quantum, &mut rng).public(),
             authority,
             crl_urls: vec!["http://sim.example/ca.crl".into()],
             root,
         };
-        let public = OrderPublic::new(committee, genesis.network(), 0, publics, coin).expect("dealt together");
+        let members = identities.iter().filter(|_| is_post_quantum).map(|key| MemberSecret::of(key).public());
+        genesis.set_member_keys(members.clone().collect());
+        let mut public = OrderPublic::new(committee, genesis.network(), 0, publics, coin).expect("dealt together");
+        public.identities.iter_mut().zip(members).for_each(|(key, member)| *key = key.clone().countersigned_by(member));
         let secrets = identities.iter().zip(coin_shares).zip(zone_shares).zip(dealt.1).zip(sealing_shares);
         let secrets = secrets.zip(head_shares).map(|(((((identity, coin), zones), rsa), sealing), head)| Secrets {
             identity: *identity.seed(),
@@ -217,7 +229,11 @@ impl Network {
 
     /// The block key of `id`. Unless `real`, this process does not verify its signatures.
     pub fn identity(&self, id: ReplicaId, real: bool) -> SecretKey {
-        let secret = SecretKey::from_seed(&self.secrets[id.index()].identity);
+        let mut secret = SecretKey::from_seed(&self.secrets[id.index()].identity);
+        if self.genesis.registry.is_post_quantum() {
+            let member = Arc::new(MemberSecret::seeded(&secret));
+            secret = secret.countersigned_by(member);
+        }
         if real { secret } else { secret.remembering(&self.signatures) }
     }
 

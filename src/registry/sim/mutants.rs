@@ -10,7 +10,7 @@
 //!
 //! The unmodified code goes through all of these first, and must show no violation.
 
-#![expect(clippy::disallowed_methods, reason = "the search reports its duration")]
+#![allow(clippy::disallowed_methods, reason = "the search reports its duration")]
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;

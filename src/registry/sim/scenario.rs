@@ -102,7 +102,7 @@ impl Scenario {
     pub fn start(self, keyring: &Keyring) -> (Cluster, Vec<Step>) {
         let Self { plan, steps, features } = self;
         let zones = Zones { zonemd: plan.zonemd, registry: plan.registry };
-        let network = keyring.network_at(&plan.committee, zones, features.version);
+        let network = keyring.network_at(&plan.committee, zones, features.version, features.is_post_quantum);
         let founders = Dealt::new(network, plan.real, !steps.is_empty());
         let mut cluster = Cluster::new(plan, Box::new(founders), !steps.is_empty());
         cluster.features = features;

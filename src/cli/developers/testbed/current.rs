@@ -23,9 +23,10 @@ pub(super) struct Current {
 
 impl Current {
     pub fn read(directory: &Path, anchor: &Cluster) -> Self {
-        let saved = anchor.committee.ids().filter_map(|id| {
-            ProvenConfiguration::load(&home(directory, id).join(CONFIGURATION_FILE), &anchor.heads, anchor.network)
-        });
+        let saved = anchor
+            .committee
+            .ids()
+            .filter_map(|id| ProvenConfiguration::load_for(&home(directory, id).join(CONFIGURATION_FILE), anchor));
         let proven = saved.max_by_key(ProvenConfiguration::revision);
         let mut cluster = proven.as_ref().map_or_else(|| anchor.clone(), |proven| proven.apply_to(anchor));
         for replica in &mut cluster.replicas {

@@ -5,16 +5,17 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{PlanArgs, address_warnings, now, wrong};
-use crate::cli::support::cluster::client_with_default_state;
+use super::{PlanArgs, member_warnings, now, wrong};
+use crate::cli::support::cluster::{check_state, with_joined_file, with_machine_configuration};
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::spinner::spinner;
 use crate::limits::MAX_RECEIPT;
 use torrens_ceremony::{Card, Plan};
 use torrens_client::files::rollback::Rollback;
 use torrens_client::head::ChainedHead;
-use torrens_client::input;
 use torrens_client::report::receipt::Receipt;
+use torrens_client::seen::{Seen, folder_of_user};
+use torrens_client::{Client, Cluster, input};
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::Table;
 use torrens_core::text::{normalize, token};
@@ -22,7 +23,6 @@ use torrens_machine::internal::Handover;
 use torrens_registry::directory::layout::{read_title, split_key};
 use torrens_registry::directory::rules;
 use torrens_registry::directory::terms::Period;
-use torrens_registry::protocol::head::SignedHead;
 use torrens_replica::signed_state::{ROOT_TOKEN, parse_root, root_to_text};
 use torrens_server::config::plan::successor::{self, Written};
 use torrens_server::config::{file, plan};
@@ -51,16 +51,41 @@ pub(super) fn read(path: &Path) -> Result<(Plan, Option<StreamedSuccession>), Fa
 
 /// Checks the state against the predecessor's state root keys, as far as this user has followed them.
 fn check_key(state_file: &Path, succession: &StreamedSuccession) -> Result<(), Failure> {
-    let client = client_with_default_state(succession.predecessor.clone());
+    // The state file's author chose its cluster file, so that file must neither supply a roster nor change the user's state.
+    let cluster = with_joined_file(succession.predecessor.with_curves_only())?;
+    let copy = copy_of_state(&cluster).map_err(|error| wrong(format!("cannot read the client state: {error}")))?;
+    let client = with_machine_configuration(Client::new(cluster.clone(), Seen::in_folder(copy.path(), &cluster)));
+    check_state(&client)?;
+    let invalid = |why: &dyn std::fmt::Display| wrong(format!("{}: {why}", state_file.display()));
+    let (anchor, attested) = (client.anchor(), succession.attested.as_ref());
+    if anchor.is_post_quantum() && attested.and_then(|it| anchor.verify_root(&it.root)).is_none() {
+        return Err(invalid(&format!(
+            "the state lacks the post-quantum signatures of the members in your cluster file {}, so it may be forged. Only \
+             if it is older than that file and you trust its source, repeat this command with an empty XDG_STATE_HOME",
+            anchor.full_fingerprint()
+        )));
+    }
     if client.epoch() == 0 {
         return Ok(());
     }
-    let invalid = |why: &dyn std::fmt::Display| wrong(format!("{}: {why}", state_file.display()));
     let root = ChainedHead::new(succession.root, &succession.head_keys);
     if let Some(replaced) = client.check_root(&root).map_err(|error| invalid(&error))? {
         tracing::warn!("{}: {replaced}, so former members could have forged this state", state_file.display());
     }
     Ok(())
+}
+
+/// A temporary copy of what this user has saved about a cluster.
+fn copy_of_state(cluster: &Cluster) -> std::io::Result<tempfile::TempDir> {
+    let copy = tempfile::tempdir()?;
+    let entries = folder_of_user().and_then(|folder| folder.read_dir().ok()).into_iter().flatten();
+    for entry in entries {
+        let (name, path) = entry.map(|entry| (entry.file_name(), entry.path()))?;
+        if name.to_string_lossy().starts_with(&cluster.network.to_string()) && path.is_file() {
+            std::fs::copy(path, copy.path().join(name))?;
+        }
+    }
+    Ok(copy)
 }
 
 pub(super) fn plan(args: &PlanArgs, cards: &[Card], structure: String, dealer: ReplicaId) -> Result<Report, Failure> {
@@ -72,7 +97,7 @@ pub(super) fn plan(args: &PlanArgs, cards: &[Card], structure: String, dealer: R
         return Err(wrong(format!("{} already exists and will not be overwritten", existing.display())));
     }
     let (root, bar) = (args.root.as_deref().map(read_root).transpose()?, spinner());
-    let exported = export_to(&state_file, &args.from, root, &|what| bar.set_message(what.to_owned()));
+    let exported = export_to(&state_file, &args.from, root.as_deref(), &|what| bar.set_message(what.to_owned()));
     let Exported { registry, left_out, unproven } = exported.map_err(|error| wrong(format!("{error:#}")))?;
     let mut rollback = Rollback::default();
     rollback.created(&state_file);
@@ -82,7 +107,7 @@ pub(super) fn plan(args: &PlanArgs, cards: &[Card], structure: String, dealer: R
         rules: rules::NEWEST,
         created: now().seconds(),
         state: StateFile::digest(&state_file).map_err(wrong)?.to_string(),
-        registry: args.registry.unwrap_or(registry).to_string(),
+        registry: args.registry.clone().unwrap_or(registry.into()).to_string(),
         authority_dealer: dealer.0,
         structure,
         member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
@@ -92,7 +117,7 @@ pub(super) fn plan(args: &PlanArgs, cards: &[Card], structure: String, dealer: R
     file::write_new(&args.out, written.to_toml().as_bytes(), 0o644).map_err(wrong)?;
     rollback.commit();
 
-    let mut notes = address_warnings(&plan);
+    let mut notes = member_warnings(&plan);
     for card in cards {
         let old = &succession.predecessor.replicas;
         if old.iter().any(|replica| replica.api == card.facts.http) {
@@ -130,16 +155,16 @@ fn unproven_json(Unproven { digest, position, title, description }: &Unproven) -
     json!({ "digest": digest.to_string(), "position": position, "title": title, "description": description })
 }
 
-/// A signed state root, or a file with one. A receipt contains one too.
-fn read_root(argument: &str) -> Result<SignedHead, Failure> {
+/// Encodes a signed state root, or the one in a file. A receipt contains one too, with any attestations.
+fn read_root(argument: &str) -> Result<Vec<u8>, Failure> {
     let (path, is_file) = (Path::new(argument), !argument.contains(ROOT_TOKEN));
     let text = if is_file {
         input::text(path, input::read_up_to(path, MAX_RECEIPT as u64)?)?.to_string()
     } else {
         argument.into()
     };
-    let in_receipt = || Some(ChainedHead::from_bytes(&serde_json::from_str::<Receipt>(&text).ok()?.head)?.signed);
-    let root = token::find(&normalize(&text), parse_root).ok().or_else(in_receipt);
+    let in_receipt = || Some(serde_json::from_str::<Receipt>(&text).ok()?.head);
+    let root = token::find(&normalize(&text), parse_root).ok().map(|root| root.to_bytes()).or_else(in_receipt);
     root.ok_or_else(|| {
         wrong(format!("--root: expected a receipt, or a signed state root that starts with `{ROOT_TOKEN}`"))
     })
@@ -147,7 +172,8 @@ fn read_root(argument: &str) -> Result<SignedHead, Failure> {
 
 /// Adds to a plan's summary what each founder must check.
 pub(super) fn describe(succession: &StreamedSuccession, report: &mut Report) {
-    let StreamedSuccession { predecessor, root, progress, history_entries: history, .. } = succession;
+    let StreamedSuccession { root, progress, history_entries: history, .. } = succession;
+    let predecessor = succession.vouching_file();
     let (inheritance, later) = (&succession.inheritance.rest, progress.position.saturating_sub(root.head.position));
     let own_rows = inheritance.rows(Table::Title).iter().filter(|(key, _)| split_key(key).1.is_empty());
     let titles = own_rows.filter(|(_, row)| read_title(row).is_ok_and(|title| title.is_held())).count();

@@ -19,6 +19,7 @@ use crate::cli::support::views::problems::sentence;
 use crate::cli::support::{packaged, pasted};
 use crate::limits::OPERATOR_CHECK_VALIDITY;
 use torrens_client::{Client, keyfile};
+use torrens_core::internal::{ApprovalKey, MemberSecret};
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::internal::{Note, SignedNote};
 use torrens_server::config::root_share::ShareFile;
@@ -88,7 +89,7 @@ impl Args {
             evidence.push(Evidence::of_share_file(&ShareFile::read(path, &|| self.passphrase(path))?));
         }
         if let Some(path) = &self.registry_key {
-            evidence.push(Evidence::RegistryKey(locked_key::prove(path, &|| self.passphrase(path))?));
+            evidence.push(Evidence::RegistryKey(locked_key::load(path, &|| self.passphrase(path))?.public()));
         }
         if let Some(directory) = &self.key_copy {
             evidence.push(Evidence::of_key_copy(
@@ -104,8 +105,8 @@ impl Args {
 
     fn print(&self, mut proof: Proof) -> Result<Report, Failure> {
         if let Some(path) = &self.approval_key {
-            let key = keyfile::load(path)?;
-            let note = Note::KeyProof { made: proof.made }.sign(&key).to_string();
+            let key = ApprovalKey::from(keyfile::load_any(path)?);
+            let note = Note::KeyProof { made: proof.made }.sign_with(&key).to_string();
             proof.evidence.push(Evidence::ApprovalKey { key: key.public(), note: Some(note) });
         }
         if proof.evidence.is_empty() {
@@ -132,8 +133,10 @@ impl Args {
                 old.made
             )));
         }
-        let (identity, is_locked) = key_copy::open(keys, self.secrets.passphrase_file.as_deref())
-            .map(|(it, passphrase)| (it.identity.public(), passphrase.is_some()))
+        let (identity, member_key, is_locked) = key_copy::open(keys, self.secrets.passphrase_file.as_deref())
+            .map(|(it, passphrase)| {
+                (it.identity.public(), MemberSecret::of(&it.identity).identity(), passphrase.is_some())
+            })
             .map_err(usage)?;
         let client = client_of(&self.dir, &self.cluster)?;
         let settings = client.settings().await?;
@@ -142,8 +145,8 @@ impl Args {
         let operator = Operator::read(&self.dir, keys, &client, &settings).await.map_err(usage)?;
         let mut operator = operator.ok_or_else(|| usage("this replica is not a member now"))?;
         own.evidence.extend(is_locked.then_some(Evidence::Passphrase));
-        if operator.member.approval_key == identity {
-            own.evidence.push(Evidence::ApprovalKey { key: identity, note: None });
+        if [identity, member_key].contains(&operator.member.approval_key) {
+            own.evidence.push(Evidence::ApprovalKey { key: operator.member.approval_key, note: None });
         }
 
         let mut checks = Vec::new();

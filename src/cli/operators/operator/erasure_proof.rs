@@ -18,6 +18,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_machine::genesis::Genesis;
 use torrens_registry::governance::authorities::{IssuerKey, IssuerStatus};
 use torrens_server::config::secrets::Superseded;
+use torrens_server::internal::trusted_file;
 use torrens_server::node::ceremony::{GENESIS_FILE, cluster_file};
 
 /// Reads the cluster file in `home`, and authenticates its cluster ID. Asks for the fingerprint if neither `keys` nor
@@ -43,7 +44,12 @@ pub(super) fn identify(home: &Path, keys: &Path, copy: &Path, fingerprint: Optio
             return Ok(cluster);
         }
     };
-    if !input::fingerprint::matches_full_or_short(&fingerprint, cluster.full_fingerprint())? {
+    // A post-quantum file's fingerprint covers the cluster ID too.
+    let proven = ProvenConfiguration::load_for(&home.join("configuration.json"), &cluster);
+    let current = proven.and_then(|proven| proven.post_quantum_file(&cluster));
+    let first = Cluster::load(&trusted_file(home)).ok().filter(|it| it.network == cluster.network);
+    let is_published = current.iter().chain(&first).any(|it| it.has_fingerprint(&fingerprint).is_ok_and(|is| is));
+    if !is_published && !input::fingerprint::matches_full_or_short(&fingerprint, cluster.full_fingerprint())? {
         // The message omits the file's fingerprint, so that nobody confirms a forged one by copying it.
         return Err(failure(format!(
             "{} has another fingerprint, and may be forged; nothing was erased",
@@ -67,7 +73,7 @@ pub(super) async fn verify(
     let genesis = Genesis::from_bytes(&bytes)?;
     ensure!(genesis.network() == cluster.network, "{} belongs to another cluster", path.display());
     cluster.heads = genesis.heads.key();
-    let proven = ProvenConfiguration::load(&home.join("configuration.json"), &cluster.heads, cluster.network)
+    let proven = ProvenConfiguration::load_for(&home.join("configuration.json"), &cluster)
         .filter(|proven| proven.configuration().has_replaced_founding_shares(proven.configuration().epoch))
         .context("the replica has saved no proof of an epoch change")?;
     let client = Client::new(cluster, Seen::in_memory());

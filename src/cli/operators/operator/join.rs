@@ -67,13 +67,13 @@ pub(super) fn api_address(text: &str) -> Result<String, String> {
 pub(super) fn read_cluster(file: &Path, fingerprint: Option<&str>) -> Result<(Cluster, String), Failure> {
     let (cluster, text) = Cluster::restore(&input::read_text(file)?, file)?;
     let path = file.display();
-    if cluster.signers != cluster.committee.everybody() {
+    if cluster.signers != cluster.committee.everybody() && !cluster.is_post_quantum() {
         return Err(Failure::Usage(format!(
             "{path}: not signed by all founders; use the original file, which every replica serves at /cluster.toml"
         )));
     }
     if let Some(expected) = fingerprint
-        && !input::fingerprint::matches_full_or_short(expected, cluster.full_fingerprint())?
+        && !cluster.has_fingerprint(expected)?
     {
         let found = cluster.full_fingerprint().marked();
         return Err(Failure::Usage(format!("{path}: the cluster's fingerprint is {found}, not {expected}")));

@@ -33,10 +33,9 @@ use torrens_client::internal::Condition;
 use torrens_client::seen::Seen;
 use torrens_client::shell::shell_word;
 use torrens_core::committee::ReplicaId;
-use torrens_core::crypto::ed25519::SecretKey;
 use torrens_server::config::SecretBundle;
 use torrens_server::internal::recovery::{Backups, Database, Examination, Procedure};
-use torrens_server::node::ceremony::cluster_file;
+use torrens_server::internal::trusted_file;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -122,9 +121,7 @@ impl Args {
         let forced = ForcedRecovery { args: &self, client: &client, found: &found };
         let reports = forced.reports().await;
         if forced.is_needed(&reports) {
-            let identity = SecretKey::from_seed(&secrets.identity.seed());
-            drop(secrets);
-            return forced.run(identity).await;
+            return forced.run(secrets).await;
         }
         let mut explanation = Explanation::of(&found, &reports, &client.names_in(&found.survey));
         let procedure = found.facts.procedure();
@@ -205,10 +202,10 @@ impl Args {
     }
 
     fn cluster_file(&self, backups: &Backups) -> Result<PathBuf> {
-        if let Some(file) = self.cluster.clone().or(Some(cluster_file(&self.dir)).filter(|file| file.exists())) {
+        if let Some(file) = self.cluster.clone().or(Some(trusted_file(&self.dir)).filter(|file| file.exists())) {
             return Ok(file);
         }
-        backups.with_file("cluster.toml")?.map(cluster_file).or_else(|| file_or_default(None).ok()).context(
+        backups.with_file("cluster.toml")?.map(trusted_file).or_else(|| file_or_default(None).ok()).context(
             "found no cluster.toml. Pass a backup with --backup, or download /cluster.toml from any replica and pass it \
              with --cluster and --fingerprint",
         )

@@ -17,7 +17,7 @@ use torrens_client::internal::{Condition, Outage};
 use torrens_client::seen::Seen;
 use torrens_client::{Client, Cluster};
 use torrens_server::config::SecretBundle;
-use torrens_server::node::ceremony::cluster_file;
+use torrens_server::internal::trusted_file;
 use torrens_server::node::rejoin::{Rejoiner, Restored, become_owner};
 
 #[derive(Debug, clap::Args)]
@@ -62,7 +62,7 @@ impl Args {
 
     /// Reads the files that may need root, and then becomes the owner of the replica's directory.
     fn read_inputs(&self) -> Result<(Cluster, String, SecretBundle), Failure> {
-        let path = self.cluster.clone().unwrap_or_else(|| cluster_file(&self.dir));
+        let path = self.cluster.clone().unwrap_or_else(|| trusted_file(&self.dir));
         if self.cluster.is_none() && !path.exists() {
             return Err(Failure::Usage(format!(
                 "{} does not exist: download /cluster.toml from any replica, and pass it with its --fingerprint",
@@ -103,7 +103,7 @@ impl Args {
 
     /// Why the other members cannot approve a request, if they cannot.
     async fn obstacle(&self, cluster: Cluster, restored: &Restored) -> Option<Trouble> {
-        let saved = ProvenConfiguration::load(&self.dir.join("configuration.json"), &cluster.heads, cluster.network)?;
+        let saved = ProvenConfiguration::load_for(&self.dir.join("configuration.json"), &cluster)?;
         let client = Client::new(cluster, Seen::in_memory());
         client.follow(&saved);
         let (survey, committee) = (client.survey().await, &client.cluster().committee);

@@ -3,12 +3,13 @@
 //! These options are common to all kinds, so a kind cannot use their names for its own fields or flags: `approval_key`,
 //! `as`, `cluster`, `dir`, `draft`, `expires_in`, `json`, `keys`, `passphrase_file`, `signer`, `state`, `timeout`, `why`, `yes`.
 
-use crate::cli::operators::approver::Approver;
+use crate::cli::operators::approver::Speaker;
 use crate::cli::support::output::Failure;
 use torrens_client::Client;
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::Change;
+use torrens_registry::internal::Migration;
 
 /// What a kind can consult. The replicas validate the change, so a kind needs to check only its syntax.
 pub(super) struct Context<'a> {
@@ -18,7 +19,7 @@ pub(super) struct Context<'a> {
     /// Whether the operator wants no questions.
     pub yes: bool,
     /// Loads the replica's block-signing key, which signs statements.
-    pub block_key: &'a dyn Fn() -> Result<Approver, Failure>,
+    pub block_key: &'a dyn Fn() -> Result<Speaker, Failure>,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -55,6 +56,9 @@ pub(super) enum Kind {
     Structure(super::epochs::StructureArgs),
     /// Give every member new shares, and new block and link keys
     Refresh(super::epochs::RefreshArgs),
+    /// Require the members' ML-DSA signatures beside their curve signatures
+    #[command(hide = true)]
+    PostQuantum,
     /// Refresh shares at an interval, or stop doing so
     RefreshSchedule(super::epochs::ScheduleArgs),
     /// Abandon the change of members or the refresh that is in progress
@@ -132,6 +136,7 @@ impl Kind {
             Self::Rejoin(args) => args.change(),
             Self::Structure(args) => args.change(),
             Self::Refresh(args) => args.change(),
+            Self::PostQuantum => Ok(Change::Migration(Migration)),
             Self::RefreshSchedule(args) => Ok(args.change()),
             Self::CancelEpoch(args) => args.change(context).await,
             Self::Policy(args) => args.change(context).await,

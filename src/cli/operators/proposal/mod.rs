@@ -47,7 +47,7 @@ use torrens_client::report::proposals::ConfigurationReport;
 use torrens_client::{Client, Cluster};
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
-use torrens_server::node::ceremony::cluster_file;
+use torrens_server::internal::trusted_file;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -99,7 +99,7 @@ struct Connection {
 impl Connection {
     /// Connects to a cluster that has proposals, and reads its settings.
     async fn open(&mut self) -> Result<(Client, ConfigurationReport), Failure> {
-        let own = self.dir.as_deref().map(cluster_file).filter(|file| file.exists());
+        let own = self.dir.as_deref().map(trusted_file).filter(|file| file.exists());
         if let Some(file) = &own {
             self.cluster.default_to(file.clone());
         }

@@ -13,6 +13,7 @@ use crate::limits::{MAX_PROPOSAL, MAX_PROPOSAL_DAYS};
 use torrens_client::Client;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
+use torrens_core::internal::COUNTERSIGNATURE_BYTES;
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::governance::{Change, Draft, Proposal};
 use torrens_zone::master::parse_seconds;
@@ -108,8 +109,10 @@ impl Proposer {
         OsRng.fill_bytes(&mut nonce);
         let proposal = Proposal { author, change, revision: revision.body, expires, nonce };
         let bytes = codec::encode(&proposal).len();
-        if bytes > MAX_PROPOSAL {
-            let reason = format!("the proposal has {bytes} bytes, and the limit is {MAX_PROPOSAL}: split the change");
+        let is_countersigned = members.get(author.index()).is_some_and(|it| it.approval_key.is_post_quantum());
+        let limit = MAX_PROPOSAL - if is_countersigned { COUNTERSIGNATURE_BYTES } else { 0 };
+        if bytes > limit {
+            let reason = format!("the proposal has {bytes} bytes, and the limit is {limit}: split the change");
             return Ok(refused(Rejection::BadProposal.because(reason)));
         }
         let draft = Draft { network: client.cluster().network, proposal };

@@ -11,7 +11,7 @@ use crate::cli::support::output::{Failure, Report};
 use torrens_client::Client;
 use torrens_client::internal::public_key::checksummed;
 use torrens_core::crypto::digest::Digest;
-use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::ApprovalKey;
 use torrens_registry::directory::rules::WITH_NOTES;
 use torrens_registry::internal::{Note, SignedNote};
 
@@ -38,7 +38,7 @@ impl ProveArgs {
             && let Some(key) = self.approver.named_key()?
         {
             let made = local_time();
-            let signed = Note::KeyProof { made }.sign(&key);
+            let signed = Note::KeyProof { made }.sign_with(&key);
             let (key, checked) = (signed.key, checksummed(&signed.key));
             let text = format!(
                 "{signed}\n\nThis proves that {key} was usable at {made}. If the key is new, first register it:\n  \
@@ -48,7 +48,7 @@ impl ProveArgs {
         }
         let (client, settings) = self.connection.open().await?;
         let approver = self.approver.load(self.connection.dir.as_deref(), &settings.members)?;
-        Ok(submit(&client, &Note::KeyProof { made: local_time() }.sign(&approver.key))
+        Ok(submit(&client, &Note::KeyProof { made: local_time() }.sign_with(&approver.key))
             .await?
             .unwrap_or_else(Report::from))
     }
@@ -67,8 +67,8 @@ impl Reason {
         if self.why.is_some() { versions::require(client, WITH_NOTES, "--why").await } else { Ok(()) }
     }
 
-    pub fn sign(&self, proposal: Digest, key: &SecretKey) -> Option<SignedNote> {
-        self.why.clone().map(|text| Note::Reason { proposal, text }.sign(key))
+    pub fn sign(&self, proposal: Digest, key: &ApprovalKey) -> Option<SignedNote> {
+        self.why.clone().map(|text| Note::Reason { proposal, text }.sign_with(key))
     }
 }
 

@@ -34,7 +34,12 @@ impl Args {
         }
         let file = client.anchor();
         let listed: Vec<PublicKey> = file.replicas.iter().map(|replica| replica.identity).collect();
-        let row = |member| row(member, kind(member, settings.epoch, &listed, !file.signers.is_empty()));
+        let row = |member: &MemberReport| match client.cluster().roster() {
+            Some(roster) => {
+                row(member, if roster.members.contains(&member.approval_key) { "online" } else { "offline" })
+            }
+            None => row(member, kind(member, settings.epoch, &listed, !file.signers.is_empty())),
+        };
         let mut text =
             format!("registry key  {}\nCRL URLs      {}\n\n", settings.registry, settings.crl_urls.join(" "));
         text += &table(["replica", "name", "approval key", "kind"], settings.members.iter().map(row));

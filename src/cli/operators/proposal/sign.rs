@@ -176,7 +176,7 @@ impl WithdrawArgs {
         if !found.detail.report.status.is_pending() {
             return Ok(closed(&found));
         }
-        let signed = Action::Withdraw(found.draft.id()).sign(&found.draft.network, approver.member, &approver.key);
+        let signed = Action::Withdraw(found.draft.id()).sign_with(&found.draft.network, approver.member, &approver.key);
         submit(&client, &signed, None).await
     }
 }
@@ -314,7 +314,7 @@ pub(super) fn check_supported(change: &Change) -> Result<(), Failure> {
 
 fn signed_offline(draft: &Draft, action: Action, Approver { member, key }: &Approver) -> Report {
     let verb = if matches!(action, Action::Withdraw(_)) { "withdraws from" } else { "approves" };
-    let signed = action.sign(&draft.network, *member, key).to_string();
+    let signed = action.sign_with(&draft.network, *member, key).to_string();
     let text = format!("{signed}\n\n{member} {verb} this proposal:\n{}", show::content(draft));
     Report::accepted(text, json!({ "id": draft.id().to_string(), "signed": signed, "replica": member.0 }))
 }
@@ -352,7 +352,7 @@ pub(super) async fn approve(
     approver: &Approver,
     reason: Option<SignedNote>,
 ) -> Result<Report, Failure> {
-    let signed = approval(draft, approver.member).sign(&draft.network, approver.member, &approver.key);
+    let signed = approval(draft, approver.member).sign_with(&draft.network, approver.member, &approver.key);
     submit(client, &signed, reason.as_ref()).await
 }
 

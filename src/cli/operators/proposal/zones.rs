@@ -196,7 +196,11 @@ async fn upload(parts: Vec<ZonePart>, context: &Context<'_>) -> Result<(), Failu
     for part in parts {
         let origin = Origin { member: uploader.member, made: local_time() };
         let signed = Statement::ZonePart(part).sign(&client.cluster().network, origin, &uploader.key);
-        position_if_accepted(client.submit_statement(&signed).await?)
+        let submission = match client.cluster().is_post_quantum() {
+            true => client.submit_countersigned(&signed, &uploader.secret).await?,
+            false => client.submit_statement(&signed).await?,
+        };
+        position_if_accepted(submission)
             .map_err(|refusal| usage(format!("cannot upload the zone: {}", refusal.text().trim_end())))?;
         bar.inc(1);
     }

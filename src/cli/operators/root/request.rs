@@ -69,7 +69,9 @@ impl Args {
             let algorithm = root.authority().map_err(|error| Failure::Usage(error.to_string()))?.algorithm();
             client.refresh().await?;
             // An RSA root stays with the founders. An ECDSA root may have been shared in any epoch.
-            let holders = (algorithm == Algorithm::Rsa || client.epoch() == 0).then(|| &client.anchor().committee);
+            // A post-quantum cluster file may list later members.
+            let is_founders = client.epoch() == 0 || algorithm == Algorithm::Rsa && !client.anchor().is_post_quantum();
+            let holders = is_founders.then(|| &client.anchor().committee);
             let signers = choose_signers(holders, algorithm, &self.signers)?;
             (signing_task(&set, root, signers, now)?, "`torrens root sign`")
         };

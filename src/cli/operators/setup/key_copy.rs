@@ -95,7 +95,7 @@ pub fn open(directory: &Path, passphrase_file: Option<&Path>) -> Result<(SecretB
 /// this, so it must never justify an erasure.
 fn is_reshared(home: &Path) -> Result<bool> {
     let cluster = Cluster::load(&cluster_file(home))?;
-    let proven = ProvenConfiguration::load(&home.join("configuration.json"), &cluster.heads, cluster.network);
+    let proven = ProvenConfiguration::load_for(&home.join("configuration.json"), &cluster);
     Ok(proven.is_some_and(|proven| proven.configuration().resharings() > 0))
 }
 

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use crate::cli::support::views::agenda::Task;
-use torrens_client::Client;
+use torrens_client::{Client, Cluster};
 use torrens_server::config::ReplicaConfig;
+use torrens_server::node::ceremony::cluster_file;
 
 /// Empty unless the replica in `dir` is known to have been a member. `keys` is the directory of its `secrets.key`.
 pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client, is_delegated: bool) -> anyhow::Result<Vec<Task>> {
@@ -13,7 +14,8 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client, is_delegated
     let configuration = proven.configuration();
     let has_just_left = configuration.former.iter().any(|member| member.peer_id == id);
     // Any other unknown replica may be a newcomer whose admission was abandoned, and who needs its secrets to retry.
-    let is_former_founder = configuration.peer(id).is_none() && client.anchor().committee.contains(id);
+    let is_founder = || Cluster::load(&cluster_file(dir)).is_ok_and(|founders| founders.committee.contains(id));
+    let is_former_founder = configuration.peer(id).is_none() && is_founder();
     if !has_just_left && !is_former_founder {
         return Ok(Vec::new());
     }

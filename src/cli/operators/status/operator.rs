@@ -67,7 +67,7 @@ pub(in crate::cli) fn client_of(dir: &Path, cluster: &ClusterArgs) -> Result<Cli
         )));
     }
     let mut cluster = cluster.clone();
-    cluster.default_to(cluster_file(dir));
+    cluster.default_to(torrens_server::internal::trusted_file(dir));
     let client = cluster.client()?;
     if Cluster::load(&cluster_file(dir))?.network != client.cluster().network {
         let file = cluster.file()?;

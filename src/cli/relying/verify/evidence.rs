@@ -51,6 +51,9 @@ pub(super) fn verify(path: &Path, client: &Client) -> Result<Report, Failure> {
         root.epoch,
         cluster.full_fingerprint().marked(),
     );
+    if cluster.is_post_quantum() {
+        text += "warning: only curve keys vouch for this evidence, so whoever breaks them could have made it.\n";
+    }
     if let Some(warning) = &warning {
         text += &format!(
             "warning: the evidence does not implicate the current key, and its date is not proven: {warning}.\n"

@@ -21,6 +21,7 @@ use zeroize::Zeroizing;
 use self::multiples::Multiples;
 use super::digest;
 use super::memory::Memory;
+use super::post_quantum::member::{MemberKey, MemberSecret};
 
 /// An Ed25519 public key: 32 bytes, checked only when something is verified under it. For an owner, it can also be the
 /// identity of a hardware key or a [post-quantum](Self::is_post_quantum) key.
@@ -65,6 +66,7 @@ impl fmt::Debug for PublicKey {
 #[derive(Clone)]
 pub struct FrequentKey {
     tables: Arc<Frequent>,
+    member: Option<Arc<MemberKey>>,
     memory: Option<SignatureMemory>,
 }
 
@@ -110,6 +112,19 @@ impl FrequentKey {
         }
     }
 
+    /// Unstable: for a block key whose member must also sign with `member`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn countersigned_by(self, member: MemberKey) -> Self {
+        Self { member: Some(Arc::new(member)), ..self }
+    }
+
+    /// Unstable: see [`Self::countersigned_by`].
+    #[doc(hidden)]
+    pub fn member_key(&self) -> Option<&MemberKey> {
+        self.member.as_deref()
+    }
+
     /// Skips verification of the signatures that [`SecretKey::remembering`] recorded in `memory`.
     #[must_use]
     pub fn remembering(self, memory: &SignatureMemory) -> Self {
@@ -119,7 +134,7 @@ impl FrequentKey {
 
 impl From<PublicKey> for FrequentKey {
     fn from(key: PublicKey) -> Self {
-        Self { tables: Arc::new(Frequent { key, negated: OnceLock::new() }), memory: None }
+        Self { tables: Arc::new(Frequent { key, negated: OnceLock::new() }), member: None, memory: None }
     }
 }
 
@@ -171,6 +186,7 @@ impl fmt::Debug for Signature {
 /// A signing key. Not `Clone`; wiped when dropped.
 pub struct SecretKey {
     key: ed25519_dalek::SigningKey,
+    member: Option<Arc<MemberSecret>>,
     memory: Option<SignatureMemory>,
 }
 
@@ -180,11 +196,11 @@ pub const PKCS8: &[u8] = &[0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70,
 
 impl SecretKey {
     pub fn generate(rng: &mut impl CryptoRngCore) -> Self {
-        Self { key: ed25519_dalek::SigningKey::generate(rng), memory: None }
+        Self { key: ed25519_dalek::SigningKey::generate(rng), member: None, memory: None }
     }
 
     pub fn from_seed(seed: &[u8; 32]) -> Self {
-        Self { key: ed25519_dalek::SigningKey::from_bytes(seed), memory: None }
+        Self { key: ed25519_dalek::SigningKey::from_bytes(seed), member: None, memory: None }
     }
 
     /// The 32-byte seed (RFC 8032 §5.1.5), for writing the key to its owner's file.
@@ -218,6 +234,19 @@ impl SecretKey {
         let other = ed25519_dalek::VerifyingKey::from_bytes(&other.0).ok().filter(|key| !key.is_weak())?;
         let scalar = Zeroizing::new(self.key.to_scalar_bytes());
         Some(Zeroizing::new(other.to_montgomery().mul_clamped(*scalar).to_bytes()))
+    }
+
+    /// Unstable: for a block key. In a post-quantum epoch, `member` countersigns its blocks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn countersigned_by(self, member: Arc<MemberSecret>) -> Self {
+        Self { member: Some(member), ..self }
+    }
+
+    /// Unstable: see [`Self::countersigned_by`].
+    #[doc(hidden)]
+    pub fn member_secret(&self) -> Option<&Arc<MemberSecret>> {
+        self.member.as_ref()
     }
 
     /// Records this key's signatures in `memory`, so that verifiers with the same memory can skip them.

@@ -5,6 +5,8 @@
 //! Released types have one slot for data beside a signature, a [`HardwareKey`]. The public keys and the ML-DSA signature
 //! travel in it, so programs that were written for hardware keys handle these keys too.
 
+pub(crate) mod approval;
+pub(crate) mod member;
 #[cfg(test)]
 mod tests;
 
@@ -50,6 +52,12 @@ fn identity(ed25519: &PublicKey, ml_dsa: &[u8]) -> PublicKey {
         PublicKey(bytes)
     };
     (0..).map(candidate).find(PublicKey::is_post_quantum).expect("half of all hashes are not points")
+}
+
+/// The identity of the key with these [`PostQuantumKey::public_halves`].
+pub fn identity_of_halves(halves: &[u8]) -> Option<PublicKey> {
+    let (ed25519, ml_dsa) = halves.split_first_chunk()?;
+    (ml_dsa.len() == ML_DSA_KEY_BYTES).then(|| identity(&PublicKey(*ed25519), ml_dsa))
 }
 
 /// What ML-DSA signs. It covers the Ed25519 signature, so that whoever can forge those cannot change an operation's digest.
@@ -126,21 +134,29 @@ impl PostQuantumKey {
         self.identity
     }
 
+    /// The Ed25519 public key, and then the ML-DSA one.
+    pub fn public_halves(&self) -> Vec<u8> {
+        [&self.ed25519.public().0, self.ml_dsa.public_key().as_ref()].concat()
+    }
+
     /// Signing is hedged, so each call gives another result.
     pub fn sign(&self, message: &[u8; 32]) -> (Signature, HardwareKey) {
-        self.sign_covering(message, |covered| {
-            let mut signature = vec![0; ML_DSA_SIGNATURE_BYTES];
-            self.ml_dsa.sign(&covered.0, &mut signature).expect("the buffer holds a signature");
-            signature
-        })
+        self.sign_covering(message, |covered| self.sign_hedged(covered))
     }
 
     /// Only for seeded runs, because aws-lc-rs cannot sign deterministically. It uses a second library, and wipes nothing.
     pub fn sign_seeded(&self, message: &[u8; 32]) -> (Signature, HardwareKey) {
-        self.sign_covering(message, |covered| {
-            let key = ExpandedSigningKey::<MlDsa65>::from_seed(&(*derive(ML_DSA_SEED, &self.secret)).into());
-            key.sign_deterministic(&covered.0, &[]).expect("the context is empty").encode().to_vec()
-        })
+        self.sign_covering(message, |covered| sign_deterministically(&self.expanded(), covered))
+    }
+
+    fn sign_hedged(&self, covered: Digest) -> Vec<u8> {
+        let mut signature = vec![0; ML_DSA_SIGNATURE_BYTES];
+        self.ml_dsa.sign(&covered.0, &mut signature).expect("the buffer holds a signature");
+        signature
+    }
+
+    fn expanded(&self) -> ExpandedSigningKey<MlDsa65> {
+        ExpandedSigningKey::from_seed(&(*derive(ML_DSA_SEED, &self.secret)).into())
     }
 
     fn sign_covering(&self, message: &[u8; 32], ml_dsa: impl FnOnce(Digest) -> Vec<u8>) -> (Signature, HardwareKey) {
@@ -151,6 +167,10 @@ impl PostQuantumKey {
         let assertion = Assertion { authenticator: self.ml_dsa.public_key().as_ref().to_vec(), client };
         (signature, HardwareKey { key, assertion: Some(assertion) })
     }
+}
+
+fn sign_deterministically(key: &ExpandedSigningKey<MlDsa65>, covered: Digest) -> Vec<u8> {
+    key.sign_deterministic(&covered.0, &[]).expect("the context is empty").encode().to_vec()
 }
 
 /// Like [`hash`](super::digest::hash), but it wipes the hasher, which holds the secret.

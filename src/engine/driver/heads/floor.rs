@@ -16,9 +16,10 @@ impl Heads {
         self.ignored.clear();
     }
 
-    /// Whether this replica's own epoch is below the floor, so that its heights say nothing about the cluster's.
+    /// Whether this replica's own epoch is below the floor or the first roster, so that its heights say nothing about the
+    /// cluster's.
     pub fn is_fenced(&self) -> bool {
-        !self.floor.admits(self.keyring.current.epoch)
+        !self.floor.admits(self.keyring.current.epoch) || self.has_missed_migration()
     }
 
     pub fn set_needs_witnesses(&mut self, needs_witnesses: bool) {

@@ -1,14 +1,14 @@
 //! Exchanges signature shares of pending heads, and combines them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
-use super::{Head, Heads, Pending, SignedHead, Signers};
+use super::{Head, Heads, Pending, Share, SignedHead, Signers};
 use crate::limits::{HEADS_PER_PEER, MAX_HEAD_MESSAGE};
 use crate::{Effect, share_use};
-use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::HeadShare;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::{decode_with, encode_with};
 use torrens_core::mutants::{Mutant, planted};
 use torrens_order::epoch_of;
 use torrens_state::message::PeerMessage;
@@ -31,15 +31,18 @@ impl Heads {
         let mut effects = Vec::new();
         for pending in self.pending.iter_mut().filter(|pending| pending.is_durable && pending.share.is_none()) {
             let own = self.keyring.signers(pending.head.epoch).and_then(|signers| signers.own.as_ref());
-            pending.share = own.map(|own| share_use::state_root(own.as_ref(), &pending.head));
-            effects.extend(pending.share.map(|share| Effect::Broadcast(share_message(&pending.head, share))));
+            pending.share = own.map(|own| Share {
+                bls: share_use::state_root(own.as_ref(), &pending.head),
+                attestation: pending.is_attested.then(|| self.attesting.sign(&pending.head)).flatten(),
+            });
+            effects.extend(pending.share_message().map(Effect::Broadcast));
         }
         effects
     }
 
     /// Handles a peer's signature share.
     pub fn receive_share<N>(&mut self, from: ReplicaId, bytes: &[u8]) -> Vec<Effect<N>> {
-        let Ok((head, share)) = codec::decode::<(Head, HeadShare)>(bytes, MAX_HEAD_MESSAGE) else {
+        let Ok(((head, bls), attestation)) = decode_with::<(Head, HeadShare), _>(bytes, MAX_HEAD_MESSAGE) else {
             return vec![Effect::Fault { culprit: from, what: "a malformed signature share for a state root".into() }];
         };
         let signers = self.keyring.signers(head.epoch);
@@ -62,7 +65,7 @@ impl Heads {
         if received.len() == HEADS_PER_PEER {
             received.pop_front();
         }
-        received.push_back((head, share));
+        received.push_back((head, Share { bls, attestation }));
         self.combine()
     }
 
@@ -70,8 +73,7 @@ impl Heads {
     fn combine<N>(&mut self) -> Vec<Effect<N>> {
         let mut effects = Vec::new();
         for at in (0..self.pending.len()).rev() {
-            let Pending { head, digest, share, .. } = &self.pending[at];
-            let (head, digest, own) = (*head, *digest, *share);
+            let Pending { head, digest, is_attested, .. } = self.pending[at];
             let Some(signers) = self.keyring.signers(head.epoch) else { continue };
             if !self.keyring.is_replaced(head.epoch)
                 && let Some(found) = self.others_signed(&head, signers)
@@ -80,20 +82,30 @@ impl Heads {
                 return effects;
             }
             loop {
-                let shares = self.shares(&head, own, signers);
-                let authors: ReplicaSet = shares.iter().map(|(author, _)| *author).collect();
-                if !signers.committee.is_quorum(authors) {
+                let shares = self.shares(&self.pending[at], signers);
+                if !signers.committee.is_quorum(shares.keys().copied().collect()) {
                     break;
                 }
-                if let Some(signature) = signers.combine(&digest, &shares) {
-                    effects.extend(self.take_signed(SignedHead { head, signature }));
-                    return effects;
-                }
-                let peer = |seat: &ReplicaId| signers.peers[seat.index()];
-                let bad = |(seat, share): &&(ReplicaId, HeadShare)| {
-                    peer(seat) != self.me && !signers.verify_share(*seat, &digest, share)
+                let lacks_attestation = |(seat, share): &(&ReplicaId, &&Share)| {
+                    is_attested && !self.attesting.is_signed_by(**seat, &head, share.attestation.as_ref())
                 };
-                let culprits: Vec<ReplicaId> = shares.iter().filter(bad).map(|(seat, _)| peer(seat)).collect();
+                let mut bad: ReplicaSet = shares.iter().filter(lacks_attestation).map(|(seat, _)| *seat).collect();
+                if bad.is_empty() {
+                    let bls: Vec<_> = shares.iter().map(|(seat, share)| (*seat, share.bls)).collect();
+                    if let Some(signature) = signers.combine(&digest, &bls) {
+                        let attestations =
+                            shares.iter().filter_map(|(seat, it)| Some((*seat, it.attestation.clone()?)));
+                        let attestations = is_attested.then(|| attestations.collect());
+                        self.attesting.insert(&head, attestations);
+                        effects.extend(self.take_signed(SignedHead { head, signature }));
+                        return effects;
+                    }
+                    let others = bls.iter().filter(|(seat, _)| signers.peers[seat.index()] != self.me);
+                    bad =
+                        others.filter(|(seat, it)| !signers.verify_share(*seat, &digest, it)).map(|it| it.0).collect();
+                }
+                let culprits: Vec<ReplicaId> =
+                    bad.iter().map(|seat| signers.peers[seat.index()]).filter(|peer| *peer != self.me).collect();
                 if culprits.is_empty() {
                     break;
                 }
@@ -109,17 +121,17 @@ impl Heads {
         effects
     }
 
-    /// The shares of `head`, by seat.
-    fn shares(&self, head: &Head, own: Option<HeadShare>, signers: &Signers) -> Vec<(ReplicaId, HeadShare)> {
-        let of_peer = |(peer, received): (&ReplicaId, &VecDeque<(Head, HeadShare)>)| {
-            Some((signers.seat_of(*peer)?, received.iter().find(|(other, _)| other == head)?.1))
-        };
-        signers.seat_of(self.me).zip(own).into_iter().chain(self.received.iter().filter_map(of_peer)).collect()
+    /// The shares of a pending head, by seat.
+    fn shares<'a>(&'a self, pending: &'a Pending, signers: &Signers) -> BTreeMap<ReplicaId, &'a Share> {
+        let of_peers = self.received.iter().filter_map(|(peer, received)| {
+            Some((signers.seat_of(*peer)?, &received.iter().find(|(other, _)| *other == pending.head)?.1))
+        });
+        signers.seat_of(self.me).zip(pending.share.as_ref()).into_iter().chain(of_peers).collect()
     }
 
     /// Another head for the same height that f + 1 replicas signed.
     fn others_signed(&self, head: &Head, signers: &Signers) -> Option<Head> {
-        let differs = |(theirs, _): &(Head, HeadShare)| theirs.height == head.height && theirs != head;
+        let differs = |(theirs, _): &(Head, Share)| theirs.height == head.height && theirs != head;
         let by_seat = || self.received.iter().filter_map(|(peer, received)| Some((signers.seat_of(*peer)?, received)));
         let differing = by_seat().filter(|(_, received)| received.iter().any(differs));
         let is_enough = |authors| {
@@ -132,7 +144,10 @@ impl Heads {
         for (author, received) in by_seat() {
             for (theirs, share) in received.iter().filter(|share| differs(share)) {
                 let digest = theirs.digest();
-                if signers.verify_share(author, &digest, share) {
+                // A former member's link needs no proof, so its share could be anybody's.
+                let is_attested =
+                    !self.attesting.is_on() || self.attesting.is_signed_by(author, theirs, share.attestation.as_ref());
+                if is_attested && signers.verify_share(author, &digest, &share.bls) {
                     other.entry(digest).or_insert((*theirs, ReplicaSet::EMPTY)).1.insert(author);
                 }
             }
@@ -147,18 +162,17 @@ impl Heads {
         let mut newer: Vec<SignedHead> =
             signed.into_iter().flatten().filter(|signed| signed.head.height > height).collect();
         newer.dedup();
-        let mut messages: Vec<PeerMessage> = newer.iter().map(|signed| PeerMessage::Head(signed.to_bytes())).collect();
-        let newest = self.pending.back();
-        messages.extend(newest.and_then(|pending| Some(share_message(&pending.head, pending.share?))));
+        let mut messages: Vec<PeerMessage> = newer.iter().map(|signed| self.message_of(signed)).collect();
+        messages.extend(self.pending.back().and_then(Pending::share_message));
         messages.into_iter().map(|message| Effect::Send { to, message }).collect()
     }
 
-    /// Asks a peer for newer heads ([`Self::answer`]), and sends it this replica's newest share again.
+    /// Asks a peer for newer heads ([`Self::answer`]), and sends it this replica's newest share again. An attested
+    /// share is too large to repeat unasked.
     pub fn offer_head<N>(&self, peer: ReplicaId) -> Vec<Effect<N>> {
         let height = self.newest.filter(|_| !self.is_fenced()).map_or(0, |newest| newest.head.height);
         let mut effects = vec![Effect::Send { to: peer, message: PeerMessage::HeadQuery { height } }];
-        let newest = self.pending.back();
-        let share = newest.and_then(|pending| Some(share_message(&pending.head, pending.share?)));
+        let share = self.pending.back().filter(|pending| !pending.is_attested).and_then(Pending::share_message);
         effects.extend(share.map(|message| Effect::Send { to: peer, message }));
         effects
     }
@@ -174,6 +188,9 @@ impl Heads {
     }
 }
 
-fn share_message(head: &Head, share: HeadShare) -> PeerMessage {
-    PeerMessage::HeadShare(codec::encode(&(head, share)))
+impl Pending {
+    fn share_message(&self) -> Option<PeerMessage> {
+        let Share { bls, attestation } = self.share.as_ref()?;
+        Some(PeerMessage::HeadShare(encode_with(&(&self.head, bls), attestation.as_ref())))
+    }
 }

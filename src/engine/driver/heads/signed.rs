@@ -2,22 +2,24 @@
 
 use super::{Head, Heads, Pending, SignedHead};
 use crate::Effect;
-use crate::limits::{BLOCKS_KEPT_ROUNDS, PRUNE_STEP_ROUNDS};
+use crate::limits::{BLOCKS_KEPT_ROUNDS, MAX_HEAD_MESSAGE, PRUNE_STEP_ROUNDS};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
-use torrens_core::internal::FixedBug;
+use torrens_core::internal::{FixedBug, decode_with};
 use torrens_core::mutants::{Mutant, planted};
 use torrens_order::{base_round, epoch_of, round_in_epoch};
 use torrens_state::decision::Floor;
+use torrens_state::rosters::Attestations;
 use torrens_store::{Batch, Local};
 
 impl Heads {
     /// Handles a signed head from a peer.
     pub fn receive_signed<N>(&mut self, from: ReplicaId, bytes: &[u8], own_height: u64) -> Vec<Effect<N>> {
-        let Some(signed) = SignedHead::from_bytes(bytes) else {
+        let Ok((signed, attestations)) = decode_with::<SignedHead, Attestations>(bytes, MAX_HEAD_MESSAGE) else {
             return vec![Effect::Fault { culprit: from, what: "a malformed signed state root".into() }];
         };
-        if !self.floor.admits(signed.head.epoch) {
+        // A correct peer may be on the other side of a migration.
+        if !self.floor.admits(signed.head.epoch) || attestations.is_some() != self.attesting.knows_roster() {
             return Vec::new();
         }
         let is_ambiguous = self.keyring.is_replaced(signed.head.epoch) || self.floor != Floor::default();
@@ -35,7 +37,9 @@ impl Heads {
         if useless || self.is_under_replaced_key(&signed) || !was_checked && !is_allowed {
             return Vec::new();
         }
-        let is_signed = was_checked || self.keyring.has_signed(&signed, self.network);
+        let is_signed = was_checked
+            || self.attesting.accepts(&signed.head, attestations.as_ref())
+                && self.keyring.has_signed(&signed, self.network);
         if !is_signed && is_of_later_epoch {
             self.throttle.record_invalid(from);
             return Vec::new();
@@ -47,6 +51,8 @@ impl Heads {
                 what: format!("a state root at height {height} with an invalid signature"),
             }];
         }
+        self.prune_attestations();
+        self.attesting.insert(&signed.head, attestations.filter(|_| !was_checked));
         if height > own_height || planted(Mutant::AnyHeightAdopted) {
             self.checked = Some(signed);
             if signed.head.checkpoint && self.may_sync_to(from, &signed) {
@@ -80,9 +86,9 @@ impl Heads {
         would_be_pending || head.checkpoint && follows_last && !is_last(head)
     }
 
-    /// Whether this is the last verified head above the local height.
-    pub fn was_checked(&self, bytes: &[u8]) -> bool {
-        self.checked.is_some_and(|signed| signed.to_bytes() == bytes)
+    /// Whether this message has the last verified head, and that is above `height`.
+    pub fn was_checked(&self, bytes: &[u8], height: u64) -> bool {
+        self.checked.is_some_and(|signed| signed.head.height > height && bytes.starts_with(&signed.to_bytes()))
     }
 
     /// Stops a replica whose state has diverged, and records that so that it does not serve this state after a restart.
@@ -116,6 +122,7 @@ impl Heads {
             batch.local.insert(Local::Checkpoint, signed.to_bytes());
             effects.push(Effect::ReleaseCopies { below: before.map_or(0, |before| before.head.height) });
         }
+        batch.rows = self.attestation_rows();
         if !self.is_pruned_by_shell {
             batch.prune_blocks_below = self.prune(BLOCKS_KEPT_ROUNDS);
         }

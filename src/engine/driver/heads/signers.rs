@@ -109,6 +109,7 @@ impl Keyring {
     }
 
     /// Verifies a head's signature. A genuine head of a later epoch can fail, because its key may be unknown here.
+    #[allow(clippy::disallowed_methods, reason = "the callers verify the attestations")]
     pub fn has_signed(&self, signed: &SignedHead, network: Digest) -> bool {
         let SignedHead { head, signature } = signed;
         let has_current_key = |_: &&Signers| !self.is_replaced(head.epoch.min(self.current.epoch));

@@ -7,6 +7,7 @@ use torrens_core::crypto::bls::HeadShare;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_state::epochs::{Claim, EpochStatement, EpochStep, NewKeys, RotationStatement};
+use torrens_state::rosters::{self, RosterStatement};
 use torrens_state::{Epochal, Machine};
 use torrens_threshold::keygen::{Keys, Purpose, Secrets, Share, Stage};
 use torrens_threshold::keys::KeyNumber;
@@ -20,6 +21,8 @@ pub(super) struct Prepared {
     confirmation: Option<((KeyNumber, Claim), RotationStatement)>,
     /// This member's signature share for the endorsement message with this digest.
     endorsement: Option<(Digest, HeadShare)>,
+    /// This member's statement for the next roster, on the message with this digest.
+    roster: Option<(Digest, RosterStatement)>,
 }
 
 impl Prepared {
@@ -154,6 +157,19 @@ impl<H: Host> Replica<H> {
         }
         let (entry, share) = (transition.key_entry, prepared.endorsement.filter(|_| self.can_make_statements()));
         share.into_iter().for_each(|(_, share)| self.say(entry, EpochStep::Endorse(share)));
+        false
+    }
+
+    /// Announces this member's post-quantum key, or endorses the next roster. Returns whether the state needs neither.
+    pub(super) fn sign_for_roster(&mut self, prepared: &mut Prepared) -> bool {
+        let Some(message) = self.speaker().and_then(|it| rosters::needed_from(&self.machine, it)) else { return true };
+        let Some(message) = message.filter(|_| self.can_make_statements()) else { return false };
+        // Each signature differs, and the pool should get only one.
+        prepared.roster.take_if(|(signed, _)| *signed != message);
+        let secret = &self.member_secret;
+        let sign = || (message, RosterStatement { signature: secret.countersign(&message), binding: secret.binding() });
+        let (_, statement) = prepared.roster.get_or_insert_with(sign);
+        H::roster_statement(statement.clone()).into_iter().for_each(|it| _ = self.make_statement(it));
         false
     }
 

@@ -12,6 +12,7 @@ use torrens_order::{BlockRef, settled_block};
 use torrens_state::decision::{DECISIONS_ROW, Record};
 use torrens_state::epochs::{EPOCHS_ROW, Epochs};
 use torrens_state::membership::{CONFIGURATION_ROW, Member, Membership};
+use torrens_state::rosters::{MEMBER_KEYS_ROW, MemberKeys, ROSTERS_ROW, Rosters};
 use torrens_store::serve::for_each_row;
 use torrens_store::tree::RowDigests;
 use torrens_store::{Local, Read, StoreError};
@@ -38,6 +39,8 @@ pub(super) struct StagedBucket {
     /// The block keys of the previous epoch, which signed the blocks of a closing checkpoint.
     pub(super) previous_block_keys: Option<Vec<PublicKey>>,
     pub(super) decisions: Option<Vec<Record>>,
+    pub(super) rosters: Option<Rosters>,
+    pub(super) member_keys: Option<Box<MemberKeys>>,
 }
 
 impl Staged {
@@ -73,6 +76,10 @@ impl StagedBucket {
             self.block_keys = Membership::from_row(value).map(|it| (it.epoch, keys_of(it.members)));
         } else if (table, key) == (Table::Meta, DECISIONS_ROW) {
             self.decisions = Record::from_row(value);
+        } else if (table, key) == (Table::Meta, ROSTERS_ROW) {
+            self.rosters = Rosters::from_row(value);
+        } else if (table, key) == (Table::Meta, MEMBER_KEYS_ROW) {
+            self.member_keys = MemberKeys::from_row(value).map(Box::new);
         } else if (table, key) == (Table::Meta, EPOCHS_ROW) {
             let previous = codec::decode::<Epochs>(value, usize::MAX).ok().and_then(|epochs| epochs.previous);
             self.previous_block_keys = previous.map(|(_, members)| keys_of(members));
@@ -96,6 +103,8 @@ impl Default for StagedBucket {
             block_keys: None,
             previous_block_keys: None,
             decisions: None,
+            rosters: None,
+            member_keys: None,
         }
     }
 }

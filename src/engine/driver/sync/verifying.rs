@@ -7,7 +7,7 @@ use super::staged::{StagedBucket, is_read_again};
 use super::{Asked, Job, Layout, Step, Sync};
 use crate::limits::SYNC_CHUNK;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
-use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::crypto::ed25519::{FrequentKey, PublicKey};
 use torrens_core::crypto::merkle::{BUCKETS, BucketDigest, root_of};
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::rows::{Row, read_rows};
@@ -105,7 +105,8 @@ impl Sync {
         let wanted = |bytes| Some((VerifiedBlock::peek(public, bytes).filter(|it| self.is_missing(it))?, bytes));
         let wanted: BTreeMap<BlockRef, &[u8]> = blocks.iter().map(Vec::as_slice).filter_map(wanted).collect();
         let is_signed = |(name, bytes): (&BlockRef, &&[u8])| {
-            self.block_key(name.author, public).is_some_and(|key| VerifiedBlock::is_signed_by(bytes, name, &key))
+            let key = self.block_key(name.author, public).and_then(|key| self.with_member_key(name.author, key));
+            key.is_some_and(|key| VerifiedBlock::has_signatures_of(bytes, name, &key))
         };
         if !wanted.iter().all(is_signed) {
             self.give_up(from);
@@ -142,5 +143,13 @@ impl Sync {
             Some(_) => self.staged.values().find_map(|bucket| bucket.previous_block_keys.as_ref())?,
         };
         keys.get(seat.index()).copied()
+    }
+
+    /// Adds the post-quantum key of `seat` to its block key, if the checkpoint's epoch has a roster.
+    fn with_member_key(&self, seat: ReplicaId, key: PublicKey) -> Option<FrequentKey> {
+        let rosters = self.staged.values().find_map(|bucket| bucket.rosters.as_ref());
+        let Some(roster) = rosters.and_then(|it| it.in_epoch(self.signed.head.epoch)) else { return Some(key.into()) };
+        let keys = self.staged.values().find_map(|bucket| bucket.member_keys.as_ref())?;
+        Some(FrequentKey::from(key).countersigned_by(keys.get(roster.members.get(seat.index())?)?.clone()))
     }
 }

@@ -15,6 +15,7 @@ use crate::stream::Stream;
 use crate::verify::VerifyOnce;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::MemberSecret;
 use torrens_driver::heads::ThresholdKey;
 use torrens_driver::shares::MemoryShares;
 use torrens_order::{VerifiedBlock, epoch_of};
@@ -78,6 +79,7 @@ impl<S: Simulator> Adversary<S> {
             Some(entry) => store.entries.get(&entry)?.block_key()?,
             None => SecretKey::from_seed(&self.first_key),
         };
+        let member = MemberSecret::seeded(&SecretKey::from_seed(&self.first_key));
         let shares = [Purpose::Coin, Purpose::Sealing, Purpose::Heads].map(|purpose| {
             let key = keys.sharing(keygen::Stage::Current, &purpose)?;
             key.share(seat, store.entries.get(&key.number())?)
@@ -86,7 +88,7 @@ impl<S: Simulator> Adversary<S> {
             return None;
         };
         Some(Secrets {
-            identity,
+            identity: identity.countersigned_by(Arc::new(member)),
             coin,
             sealing,
             heads: Box::new(ThresholdKey { public: keys.heads().clone(), secret }),

@@ -15,6 +15,7 @@ use tokio_rustls::server::TlsStream;
 use super::announce;
 use super::frame::{Frame, PartialFrame};
 use super::link::{LinkError, exchange_hello, handshake_error, in_time, write_all};
+use super::proof;
 use super::routes::LinkKeys;
 use super::shared::PeerEvent;
 use super::shared::{Peer, Shared};
@@ -84,6 +85,9 @@ impl Acceptor {
                 let mut link = link.map_err(|error| handshake_error(error, LinkError::UnknownKey))?;
                 let peer = routes.members.member(link.get_ref().1.peer_certificates()).ok_or(LinkError::UnknownKey)?;
                 exchange_hello(&mut link, shared.hello()).await?;
+                if let Some(identity) = routes.keys(peer).and_then(|keys| keys.identity) {
+                    proof::receive(&mut link, &shared.network, &identity).await?;
+                }
                 Ok(routes.keys(peer).map(|keys| (peer, keys, link)))
             };
             let link = async {
@@ -136,8 +140,11 @@ async fn receive_all(peer: ReplicaId, link: &mut Link, shared: &Shared) -> Resul
     let state = &shared.peers[peer.index()];
     let (mut quick_pings, mut last_ping) = (0, Instant::now());
     let mut last_pong = last_ping;
+    let mut may_prove = true;
     loop {
         match next_frame(link, state, &mut last_pong).await? {
+            // The peer is an observer, or has learned of a migration first.
+            Frame::Message(bytes) if proof::is_proof(&bytes) && std::mem::take(&mut may_prove) => {}
             Frame::Message(bytes) => {
                 let slot = state.budget.slot(bytes.len()).await;
                 let message = PeerMessage::decode(&bytes)?;

@@ -19,6 +19,7 @@ use super::about::About;
 use super::announce;
 use super::frame::{Frame, write_message};
 use super::link::{LinkError, exchange_hello, handshake_error, in_time, write_all};
+use super::proof;
 use super::routes::{LinkKeys, Route};
 use super::shared::PeerEvent;
 use super::shared::Shared;
@@ -94,7 +95,14 @@ impl Dialer {
                 continue;
             }
             let address = &addresses[cursor % addresses.len()];
-            match self.connect(route, address, cursor / addresses.len(), reached).await {
+            let connecting = async {
+                let mut link = self.connect(route, address, cursor / addresses.len(), reached).await?;
+                if let Some(proofs) = &routes.proofs {
+                    proof::send(&mut link, &self.shared.network, &proofs.own).await?;
+                }
+                Ok(link)
+            };
+            match connecting.await {
                 Ok(link) => {
                     if let Some(error) = errors.get(&addresses[0]).filter(|_| *address != addresses[0]) {
                         let (me, peer, preferred) =

@@ -40,6 +40,8 @@ pub enum LinkError {
     Version { theirs: u8, ours: u8 },
     #[error("the peer belongs to cluster {theirs}, but this replica to {ours}: check the peer's address")]
     Network { theirs: Digest, ours: Digest },
+    #[error("the peer did not prove its post-quantum key, or did not negotiate X25519MLKEM768")]
+    Unproven,
     #[error("the peer's first frame is not a hello")]
     NoHello,
     #[error("no data received for {LINK_IDLE_MS} ms")]

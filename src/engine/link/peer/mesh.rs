@@ -17,6 +17,7 @@ use super::announce::{Announcement, Inbox, LargeReads};
 use super::counters::{Count, MeshCounters};
 use super::dial::Dialer;
 use super::outbox::Class;
+use super::proof::MemberProofs;
 use super::routes::{Endpoint, Routes};
 use super::shared::{NoLink, Peer, Shared};
 use crate::connect::AddressBook;
@@ -167,7 +168,7 @@ impl Mesh {
         let address = listeners.local_addr().map_err(|error| MeshError::Listen { address: config.listen, error })?;
         let endpoint =
             |peer: &PeerAddress| (peer.id, Endpoint { addresses: vec![peer.address.clone()], link_key: peer.link_key });
-        let routes = Routes::new(&config.link_key, config.peers.iter().map(endpoint).collect());
+        let routes = Routes::new(&config.link_key, config.peers.iter().map(endpoint).collect(), None);
         let shared = Arc::new(Shared {
             me: config.me,
             network: config.network,
@@ -215,7 +216,18 @@ fn check(config: &MeshConfig) -> Result<(), MeshError> {
 impl MeshHandle {
     /// Replaces this replica's link key and the set of peers. `endpoints` must not include this replica.
     pub fn reroute(&self, link_key: &SecretKey, endpoints: BTreeMap<ReplicaId, Endpoint>) {
-        self.shared.routes.send_replace(Arc::new(Routes::new(link_key, endpoints)));
+        self.reroute_with_proofs(link_key, endpoints, None);
+    }
+
+    /// Unstable: like [`Self::reroute`], for a cluster that may be post-quantum.
+    #[doc(hidden)]
+    pub fn reroute_with_proofs(
+        &self,
+        link_key: &SecretKey,
+        endpoints: BTreeMap<ReplicaId, Endpoint>,
+        proofs: Option<MemberProofs>,
+    ) {
+        self.shared.routes.send_replace(Arc::new(Routes::new(link_key, endpoints, proofs)));
     }
 
     /// Records in `book` where peers with host names were reached, and also tries those addresses. Only the first call counts.

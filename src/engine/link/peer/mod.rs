@@ -24,6 +24,7 @@ pub mod frame;
 mod link;
 pub mod mesh;
 mod outbox;
+pub(crate) mod proof;
 mod routes;
 mod shared;
 #[cfg(test)]

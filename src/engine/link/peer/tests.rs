@@ -16,6 +16,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client};
 use super::frame::{Frame, Hello, VERSION, write_message};
 use super::link::{LinkError, exchange_hello, handshake_error, in_time};
 use super::*;
+use crate::internal::MemberProofs;
+use crate::internal::link_proof::{self, Role};
 use crate::limits::{
     INBOUND_MESSAGES, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS, LINK_IDLE_MS, MAX_FRAME, MAX_QUICK_PINGS,
     OUTBOX_BYTES, PENDING_HANDSHAKES,
@@ -24,6 +26,7 @@ use crate::tls::{self, Pinned};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::MemberSecret;
 
 const NETWORK: Digest = Digest([9; 32]);
 const OURS: Hello = Hello { version: VERSION, rules: 8, network: NETWORK };
@@ -667,4 +670,42 @@ async fn a_peer_that_switches_keys_late_is_dialled_again_at_once() {
     late.reroute(&key(9), BTreeMap::from([(id(0), endpoint(0))]));
     let reconnected = timeout(Duration::from_millis(900), until_connected(&mesh, &mut events, 1));
     assert!(reconnected.await.is_ok());
+}
+
+#[tokio::test]
+async fn a_member_must_prove_its_post_quantum_key_on_this_connection() {
+    let (mesh, mut events, listeners) = one_of_four().await;
+    let secret = |member| MemberSecret::of(&key(member));
+    let endpoint =
+        Endpoint { addresses: vec![listeners[0].local_addr().unwrap().to_string()], link_key: key(1).public() };
+    let mut earlier = link_from(&mesh, 1).await;
+    let proofs = MemberProofs { own: Arc::new(secret(0)), required: [(id(1), secret(1).identity())].into() };
+    mesh.reroute_with_proofs(&key(0), [(id(1), endpoint)].into(), Some(proofs));
+    assert!(soon(Frame::read(&mut earlier)).await.is_err(), "a link from before the migration ends");
+
+    let prove = |link: &client::TlsStream<TcpStream>, member, role| {
+        let message = link_proof::message(link.get_ref().1, &NETWORK, role).unwrap();
+        [&[0xff][..], &secret(member).countersign(&message).0].concat()
+    };
+    let relayed = prove(&earlier, 1, Role::Dialler);
+    for case in 0..5 {
+        let mut link = link_from(&mesh, 1).await;
+        let first = match case {
+            0 => PeerMessage::Block(vec![0]).encode().unwrap(),
+            1 => relayed.clone(),
+            2 => prove(&link, 2, Role::Dialler),
+            3 => prove(&link, 1, Role::Api),
+            _ => prove(&link, 1, Role::Dialler),
+        };
+        let mut bytes = Vec::new();
+        write_message(&mut bytes, &first);
+        write_message(&mut bytes, &PeerMessage::Block(vec![case]).encode().unwrap());
+        link.write_all(&bytes).await.unwrap();
+        link.flush().await.unwrap();
+        if case < 4 {
+            assert!(soon(Frame::read(&mut link)).await.is_err(), "case {case}");
+        } else {
+            assert_eq!(next_message(&mut events).await.1, PeerMessage::Block(vec![case]));
+        }
+    }
 }

@@ -11,7 +11,8 @@ use crate::progress::Progress;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::{Digest, hash};
-use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::internal::{ApprovalKey, Countersignature, decode_with, encode_with, is_approved_by};
 use torrens_order::epoch_of;
 
 /// A replica's part in a forced recovery. An operator trusts only the report of its own replica.
@@ -49,6 +50,9 @@ pub struct Submission {
     pub decision: Decision,
     /// For [`Step::Follow`]: a signature on the terms and the follower's current nonce.
     consent: Option<Signature>,
+    /// A post-quantum approval key's signature for its own replica. It follows the encoding of the other fields.
+    #[serde(skip)]
+    authorization: Option<(ReplicaId, Signature, Countersignature)>,
 }
 
 impl Report {
@@ -153,7 +157,7 @@ impl Step {
                 decision.into()
             }
             Self::Follow(decision) => {
-                Submission { consent: Some(key.sign(&consent_message(&decision.terms, offer).0)), decision }
+                Submission { consent: Some(key.sign(&consent_message(&decision.terms, offer).0)), ..decision.into() }
             }
         }
     }
@@ -161,17 +165,43 @@ impl Step {
 
 impl From<Decision> for Submission {
     fn from(decision: Decision) -> Self {
-        Self { decision, consent: None }
+        Self { decision, consent: None, authorization: None }
     }
 }
 
 impl Submission {
     pub fn to_bytes(&self) -> Vec<u8> {
-        codec::encode(self)
+        encode_with(self, self.authorization.as_ref())
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        codec::decode(bytes, MAX_DECISION).ok()
+        let (submission, authorization) =
+            decode_with(bytes, MAX_DECISION).ok().filter(|_| bytes.len() <= MAX_DECISION)?;
+        Some(Self { authorization, ..submission })
+    }
+
+    /// Unstable: adds what the replica in `seat` needs from a post-quantum approval key. `offer` is that replica's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn authorize(self, seat: ReplicaId, offer: &Terms, key: &ApprovalKey) -> Self {
+        let (signature, countersignature) = key.sign(&self.authorization_message(seat, offer));
+        Self { authorization: countersignature.map(|it| (seat, signature, it)), ..self }
+    }
+
+    /// Unstable: the check of [`Self::authorize`]. Fails if the operator of `seat` has signed with none of its `keys`.
+    #[doc(hidden)]
+    pub fn is_authorized(&self, seat: ReplicaId, offer: &Terms, keys: &[PublicKey]) -> Result<bool, Refusal> {
+        let Some((_, signature, countersignature)) = self.authorization.as_ref().filter(|it| it.0 == seat) else {
+            return Ok(false);
+        };
+        let message = self.authorization_message(seat, offer);
+        let is_valid = keys.iter().any(|key| is_approved_by(key, &message, signature, Some(countersignature)));
+        if is_valid { Ok(true) } else { Err(Refusal::Unauthorized) }
+    }
+
+    fn authorization_message(&self, seat: ReplicaId, offer: &Terms) -> Digest {
+        let nonce = offer.nonce(seat).unwrap_or_default();
+        hash("torrens v1 authorization of a recovery decision", &[&self.decision.terms.digest().0, &nonce])
     }
 
     /// Unstable: adds the approvals to the `attempts` of the replica that has made `offer`. Returns the decision to apply, once

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::limits::{MAX_REPLICAS, MAX_TRANSITION_S, TRANSITION_DEFAULT_S};
 use crate::membership::{Member, Membership};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_threshold::keys::KeyNumber;
 
 /// Starts the next epoch. Without any change of members or structure, it is a refresh.
@@ -37,6 +38,12 @@ pub struct Roster {
 pub trait MemberCard {
     /// Verifies a card. Returns the member, whose peer id and first epoch are assigned later, and the card's fingerprint.
     fn read(text: &str) -> Result<(Member, String), String>;
+
+    /// Unstable: the identity of the post-quantum key on a valid card, if it has one.
+    #[doc(hidden)]
+    fn member_key(_text: &str) -> Option<PublicKey> {
+        None
+    }
 }
 
 /// Why an [`EpochChange`] is invalid.

@@ -4,8 +4,11 @@ use super::transition::{can_close, held};
 use super::{Claim, Epochal, HeadKeyLink, NextMember, Transition};
 use crate::machine::{ExecutedBy, Machine};
 use crate::membership::{Member, Membership};
+use crate::rosters::{ROSTERS_ROW, next_roster, record_endorsement};
+use torrens_core::codec;
 use torrens_core::committee::ReplicaSet;
 use torrens_core::internal::FixedBug;
+use torrens_core::rows::{Row, Table};
 use torrens_threshold::keys::KeyNumber;
 
 /// Closes the epoch if the transition is ready and no sealed request depends on the current shares.
@@ -29,6 +32,8 @@ pub(crate) fn close<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
         .collect();
     let kept_keys: ReplicaSet = peer_ids().zip(&entries).filter(|(_, it)| it.is_none()).map(|(id, _)| id).collect();
     let has_same_members = peer_ids().eq(previous.members.iter().map(|member| member.peer_id));
+    let roster = next_roster(machine);
+    record_endorsement(machine, executed);
 
     let core = machine.core_mut();
     core.keys.complete_handover(&mut core.scheduler);
@@ -41,6 +46,7 @@ pub(crate) fn close<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
     let head_key_number = new_keys.is_some().then(|| core.keys.reserve());
     machine.change_membership(executed, |membership| {
         enter(membership, &transition, &entries);
+        roster.iter().for_each(|roster| membership.add_roster(roster.clone()));
         if let Some((link, sealing_key)) = new_keys {
             membership.head_keys.0.push(link);
             membership.sealing_key = Some(sealing_key);
@@ -53,9 +59,12 @@ pub(crate) fn close<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
     let is_recorded = head_key_number.is_some()
         && machine.records_key_replacements()
         && !FixedBug::KeyReplacementUnrecorded.is_planted();
+    let rosters = machine.membership().rosters.clone();
+    executed.rows.extend(roster.map(|_| Row::put(Table::Meta, ROSTERS_ROW, codec::encode(&rosters))));
     let replacement = is_recorded.then_some((previous.epoch + 1, machine.core().progress));
     machine.change_epochs(executed, |epochs| {
         epochs.key_replacements.extend(replacement);
+        epochs.member_keys.conclude(&rosters);
         (epochs.transition, epochs.scheduled_from, epochs.exposure) = (None, now, exposure);
         if !std::mem::take(&mut epochs.rotation.claims).is_empty() {
             epochs.rotation.kept_keys = Some(kept_keys);

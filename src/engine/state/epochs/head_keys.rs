@@ -58,6 +58,7 @@ impl HeadKeyChain {
     }
 
     /// Whether the key of the head's epoch signed this state root. The chain must be trusted.
+    #[allow(clippy::disallowed_methods, reason = "it is banned too")]
     pub fn has_signed(&self, signed: &SignedHead, founding: &HeadKey, network: Digest) -> bool {
         self.key_of(founding, signed.head.epoch).is_some_and(|key| signed.verify(&key, network))
     }

@@ -9,6 +9,7 @@ use super::{
 use crate::limits::{DISPUTE_GRACE_MS, TRANSITION_GRACE_MS};
 use crate::machine::{Core, ExecutedBy, Machine};
 use crate::membership::{Member, Membership};
+use crate::rosters::{MEMBER_KEYS_ROW, NextRoster};
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{HeadKey, HeadPublic};
@@ -62,8 +63,16 @@ pub trait Epochal: Machine {
     fn order_public(&self) -> OrderPublic {
         let (core, block_keys) = (self.core(), self.membership().members.iter().map(|it| it.block_key).collect());
         let graph = core.epochs.decisions.last().map_or(self.epoch(), |it| it.decision.terms.graph(self.epoch()));
-        OrderPublic::new(core.committee.clone(), core.network, graph, block_keys, core.keys.coin().clone())
-            .expect("the members and the coin key change together with the committee")
+        let mut public =
+            OrderPublic::new(core.committee.clone(), core.network, graph, block_keys, core.keys.coin().clone())
+                .expect("the members and the coin key change together with the committee");
+        if let Some(roster) = self.membership().rosters.in_epoch(self.epoch()) {
+            for (key, identity) in public.identities.iter_mut().zip(&roster.members) {
+                let member = core.epochs.member_keys.get(identity).expect("an epoch closes only with all its keys");
+                *key = key.clone().countersigned_by(member.clone());
+            }
+        }
+        public
     }
 
     fn previous_epoch(&self) -> Option<PreviousEpoch> {
@@ -99,7 +108,11 @@ pub trait Epochal: Machine {
     fn change_epochs(&mut self, executed: &mut ExecutedBy<Self>, change: impl FnOnce(&mut Epochs)) {
         let epochs = Arc::make_mut(&mut self.core_mut().epochs);
         let (rotation, replacements) = (epochs.rotation.clone(), epochs.key_replacements.len());
+        let member_keys = epochs.member_keys.clone();
         change(epochs);
+        if epochs.member_keys != member_keys {
+            executed.rows.push(Row::put(Table::Meta, MEMBER_KEYS_ROW, codec::encode(&epochs.member_keys)));
+        }
         if epochs.key_replacements.len() != replacements {
             executed.rows.push(Row::put(Table::Meta, KEY_REPLACEMENTS_ROW, codec::encode(&epochs.key_replacements)));
         }
@@ -120,10 +133,16 @@ pub trait Epochal: Machine {
     /// [`Machine::confirms_member_keys`] must hold if there are any.
     fn start_rejoining(&mut self, change: &EpochChange, rejoining: &[Rejoining], executed: &mut ExecutedBy<Self>) {
         let Core { committee, epochs, .. } = self.core();
-        let Ok(roster) = change.roster::<Self::Card>(self.membership(), committee, epochs.last_peer_id) else { return };
+        let Ok(mut roster) = change.roster::<Self::Card>(self.membership(), committee, epochs.last_peer_id) else {
+            return;
+        };
         let mut exposure = held(self).exposure_after(roster.members.iter().map(|it| it.peer_id), change.replace_keys);
         exposure.record_loss(rejoining.iter().filter(|it| !it.shares_destroyed).map(|it| it.peer_id).collect());
         let rejoining = |peer_id| rejoining.iter().find(|it| it.peer_id == peer_id);
+        if let Some(next) = NextRoster::after(self, change, &mut roster) {
+            // The machine looks up the newcomers' identities when they join.
+            self.change_epochs(executed, |epochs| epochs.member_keys.next = Some(next));
+        }
         let last_peer_id = roster.newcomers.last().map(|member| member.peer_id);
         if last_peer_id.is_some() {
             self.change_membership(executed, |membership| membership.joining = roster.newcomers);
@@ -171,8 +190,10 @@ pub trait Epochal: Machine {
         let was_dealt = self.core_mut().keys.abandon_handover();
         let holders = held(self).holders(&transition.committee, transition.members.iter().map(|it| it.peer_id));
         let remaining = self.membership().members.iter().map(|member| member.peer_id).collect();
+        let rosters = self.membership().rosters.clone();
         self.change_epochs(executed, |epochs| {
             (epochs.transition, epochs.failure, epochs.scheduled_from) = (None, Some(failure), at);
+            epochs.member_keys.conclude(&rosters);
             epochs.rotation.claims.clear();
             if was_dealt {
                 epochs.exposure.record(holders, remaining);
@@ -254,6 +275,7 @@ pub(crate) fn step<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
 /// Whether the next epoch could work.
 pub(super) fn can_close<M: Machine>(core: &Core<M>, transition: &Transition) -> bool {
     transition.could_work(&core.committee, core.epochs.answered(&core.keys))
+        && core.epochs.member_keys.allows_close(transition, &core.committee)
 }
 
 impl Epochs {
@@ -272,7 +294,7 @@ impl Epochs {
         let is_awaited = |member: &&NextMember| match self.claim(member.peer_id) {
             Some(Claim::Rejoining { .. }) => false,
             Some(Claim::Unconfirmed) if is_confirming => true,
-            _ => missing.contains(member.peer_id),
+            _ => missing.contains(member.peer_id) || self.member_keys.awaits(member.peer_id),
         };
         transition.members.iter().filter(is_awaited).collect()
     }

@@ -29,6 +29,8 @@ struct Cluster {
     faults: Vec<(ReplicaId, String)>,
     suite: Suite,
     coin: [u8; 32],
+    /// Makes every commit end as if a dealer had predicted its coin.
+    fails_selection: bool,
     rng: ChaCha20Rng,
 }
 
@@ -59,8 +61,18 @@ impl Cluster {
         let mut keys = Keys::new(Digest::ZERO, Arc::new(founding));
         assert_eq!(keys.generate(kind), KEY);
         let (rows, checked, pending, faults) = Default::default();
-        let mut cluster =
-            Self { keys, rows, secrets, checked, pending, faults, suite: Suite::Schnorr, coin: [7; 32], rng };
+        let mut cluster = Self {
+            keys,
+            rows,
+            secrets,
+            checked,
+            pending,
+            faults,
+            suite: Suite::Schnorr,
+            coin: [7; 32],
+            fails_selection: false,
+            rng,
+        };
         cluster.commit();
         cluster
     }
@@ -71,7 +83,9 @@ impl Cluster {
 
     fn commit(&mut self) {
         let mut scheduler = Scheduler::new(self.keys.committee().clone(), BTreeMap::new(), None);
-        self.keys.advance(&self.coin, &mut scheduler);
+        if !self.fails_selection {
+            self.keys.advance(&self.coin, &mut scheduler);
+        }
         for row in self.keys.take_rows() {
             match row.value {
                 Some(value) => self.rows.insert(row.key, value),
@@ -396,4 +410,19 @@ fn a_message_is_checked_once_and_before_any_verdict() {
         let statement = key.next_statement(me, (&cluster.secrets[0], None), &checked, ReplicaSet::EMPTY).unwrap();
         assert_eq!((is_done, budget, statement.steps.len()), expected);
     }
+}
+
+#[test]
+fn a_selection_that_failed_is_retried_without_a_further_statement() {
+    let committee = Committee::new(4).unwrap();
+    let everybody = committee.everybody();
+    let mut cluster = Cluster { fails_selection: true, ..Cluster::new(committee, 1) };
+    cluster.run(everybody, &honest);
+    cluster.fails_selection = false;
+    cluster.commit();
+    assert!(!cluster.key().is_selected(), "only the retry helps");
+    cluster.keys.retry_selections(&cluster.coin);
+    cluster.commit();
+    cluster.run(everybody, &honest);
+    cluster.assert_ready(everybody);
 }

@@ -84,7 +84,7 @@ pub struct Replica {
     /// Host and port of the HTTP API.
     pub api: String,
     pub dns: SocketAddr,
-    /// Signs its blocks.
+    /// Signs its blocks. In a post-quantum cluster file, it identifies the member's ML-DSA key.
     pub identity: PublicKey,
     /// Its key for links: who is at the other end of a connection to its API.
     pub link: PublicKey,
@@ -151,6 +151,10 @@ impl Cluster {
     /// Unstable: all 160 bits of [`Self::fingerprint`].
     #[doc(hidden)]
     pub fn full_fingerprint(&self) -> Fingerprint {
+        // Only curve signatures would protect the rest of the file.
+        if self.is_post_quantum() {
+            return Fingerprint::of(&hash("torrens v2 cluster file", &[self.to_toml().as_bytes()]));
+        }
         let identities: Vec<u8> = self.replicas.iter().flat_map(|replica| replica.identity.0).collect();
         let structure = self.committee.to_toml();
         Fingerprint::of(&hash("torrens v1 network fingerprint", &[&self.network.0, structure.as_bytes(), &identities]))
@@ -234,6 +238,9 @@ impl Cluster {
                 |it: &Replica| it.identity == replica.identity || it.link == replica.link || it.api == replica.api;
             if replicas.iter().any(is_same) {
                 return Err((None, format!("replica {at} has the identity, key or API address of another replica")));
+            }
+            if replicas.iter().any(|it| it.identity.is_post_quantum() != replica.identity.is_post_quantum()) {
+                return Err((None, "either all replicas' identities must be post-quantum keys, or none".to_owned()));
             }
             replicas.push(replica);
         }
@@ -365,11 +372,12 @@ impl ReplicaTable {
             (authority.port_u16().is_some() && !text.contains('@')).then(|| text.to_owned())
         };
         let ed25519 = |text: &str| PublicKey::parse(text).filter(PublicKey::is_usable);
+        let identity = |text: &str| PublicKey::parse(text).filter(|key| key.is_usable() || key.is_post_quantum());
         Ok(Replica {
             id: ReplicaId(u8::try_from(at).expect("a committee has at most 64 members")),
             api: value(&self.api, "host:port", host_and_port)?,
             dns: value(&self.dns, "address:port", |text| text.parse().ok())?,
-            identity: value(&self.identity, "a public key (ed25519:BASE64)", ed25519)?,
+            identity: value(&self.identity, "a public key (ed25519:BASE64)", identity)?,
             link: value(&self.link, "a public key (ed25519:BASE64)", ed25519)?,
         })
     }

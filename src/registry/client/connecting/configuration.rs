@@ -43,10 +43,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
 
 use crate::Cluster;
 use crate::connecting::cluster::{Replica, Zone};
-use crate::connecting::head::chain;
+use crate::connecting::head::{ChainedHead, chain};
+use crate::connecting::post_quantum::is_attested;
 use crate::files::{ConfigError, file};
 use crate::limits::MAX_CONFIGURATION_PROOF;
 use crate::report::proposals::ConfigurationProof;
@@ -56,12 +58,14 @@ use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::HeadKey;
 use torrens_core::crypto::bls::sealing::SealingKey;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::Table;
 use torrens_link::internal::client_state;
 use torrens_registry::governance::epochs::{KEY_REPLACEMENTS_ROW, KeyReplacements};
 use torrens_registry::governance::{Configuration, Member, Membership};
 use torrens_registry::protocol::head::Head;
 use torrens_registry::signing::keyring::{ZoneAlgorithm, ZoneAnchor};
+use torrens_state::rosters::{ROSTERS_ROW, Roster, Rosters};
 
 /// The response header in which a replica states the revision of its configuration.
 pub const REVISION_HEADER: &str = "torrens-configuration";
@@ -71,6 +75,45 @@ pub const FOUNDING_REVISION: u64 = 1;
 
 #[doc(hidden)]
 pub const PROOF_PATH: &str = "/v1/configuration/proof";
+
+/// Unstable: for an [`AttestedProof`]. Earlier releases ignore the query.
+#[doc(hidden)]
+pub const ATTESTED_PROOF_PATH: &str = "/v1/configuration/proof?attested";
+
+/// Unstable: a [`DatedProof`] with the cluster's rosters, whose state root is attested if there are any.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct AttestedProof {
+    #[serde(flatten)]
+    pub dated: DatedProof,
+    /// Under the same state root. Absent while any member has a curve approval key, because there are none then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rosters: Option<Part>,
+}
+
+impl AttestedProof {
+    pub fn key() -> (Table, Vec<u8>) {
+        (Table::Meta, ROSTERS_ROW.to_vec())
+    }
+
+    /// Whether a proof of this configuration must show the rosters, or that there are none. Otherwise a faulty replica
+    /// could hide a migration.
+    pub fn needs_rosters(configuration: &Configuration) -> bool {
+        configuration.members.iter().all(|member| member.approval_key.is_post_quantum())
+    }
+
+    /// The form that released clients can verify.
+    pub fn without_attestations(mut self) -> Option<Self> {
+        self.dated.configuration.head = ChainedHead::from_bytes(&self.dated.configuration.head)?.to_bytes();
+        Some(Self { rosters: None, ..self })
+    }
+
+    fn rosters_under(&self, head: &Head) -> Option<Rosters> {
+        let Some(part) = &self.rosters else { return Some(Rosters::default()) };
+        part.is_under(&head.root, &Self::key()).then_some(())?;
+        part.rows.first().map_or(Some(Rosters::default()), |row| Rosters::from_row(&row.0))
+    }
+}
 
 /// The body at [`PROOF_PATH`]: a [`ConfigurationProof`], and when state root keys were replaced.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -128,13 +171,48 @@ pub enum Rejected {
 
 impl ProvenConfiguration {
     /// Verifies the body of `GET /v1/configuration/proof` with the state root key of the cluster file.
+    ///
+    /// This checks only curve signatures. A [`Client`](crate::Client) also checks those of a post-quantum cluster.
     pub fn verify(proof: &[u8], key: &HeadKey, network: Digest) -> Result<Self, Rejected> {
-        let parsed: DatedProof = serde_json::from_slice(proof).map_err(|_| Rejected::Malformed)?;
-        let (head, configuration) = parsed.configuration.verify(key, network).ok_or(Rejected::Unproven)?;
-        let key_replacements = parsed.replacements_under(&head).ok_or(Rejected::Unproven)?;
+        Self::with_curves(serde_json::from_slice(proof).map_err(|_| Rejected::Malformed)?, key, network)
+    }
+
+    /// Unstable: verifies the body at [`ATTESTED_PROOF_PATH`] with everything that `cluster` offers.
+    #[doc(hidden)]
+    pub fn verify_for(proof: &[u8], cluster: &Cluster) -> Result<Self, Rejected> {
+        Self::verify_with(proof, &cluster.heads, cluster.network, cluster.roster().as_ref())
+    }
+
+    /// Unstable: like [`Self::verify_for`]. `trusted` is a roster of the cluster, if one is known.
+    #[doc(hidden)]
+    pub fn verify_with(
+        proof: &[u8],
+        key: &HeadKey,
+        network: Digest,
+        trusted: Option<&Roster>,
+    ) -> Result<Self, Rejected> {
+        let parsed: AttestedProof = serde_json::from_slice(proof).map_err(|_| Rejected::Malformed)?;
+        let root = parsed.dated.configuration.head.clone();
+        // This comes first, because decoding the rows of a forged state can be slow.
+        if trusted.is_some_and(|roster| !is_attested(&root, roster)) {
+            return Err(Rejected::Unproven);
+        }
+        let has_rosters = parsed.rosters.is_some();
+        let proven = Self::with_curves(parsed, key, network)?;
+        let first = proven.configuration.rosters.all.first().filter(|_| trusted.is_none());
+        let is_complete = has_rosters || !AttestedProof::needs_rosters(&proven.configuration);
+        let is_valid = is_complete && first.is_none_or(|roster| is_attested(&root, roster));
+        if is_valid { Ok(proven) } else { Err(Rejected::Unproven) }
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "`verify_with` adds the attestations")]
+    fn with_curves(parsed: AttestedProof, key: &HeadKey, network: Digest) -> Result<Self, Rejected> {
+        let (head, configuration) = parsed.dated.configuration.verify(key, network).ok_or(Rejected::Unproven)?;
+        let key_replacements = parsed.dated.replacements_under(&head).ok_or(Rejected::Unproven)?;
         // Encoding it again drops any padding that the sender added.
         let proof = serde_json::to_vec(&parsed).expect("strings and lists always encode");
-        let configuration = configuration.ok_or(Rejected::Absent)?;
+        let mut configuration = configuration.ok_or(Rejected::Absent)?;
+        configuration.rosters = parsed.rosters_under(&head).ok_or(Rejected::Unproven)?;
         let skipped_links = configuration.head_keys.0.len() - chain::after(&configuration.head_keys, key).0.len();
         Ok(Self { configuration, head, key_replacements, skipped_links, proof })
     }
@@ -154,6 +232,7 @@ impl ProvenConfiguration {
             && self.head.epoch >= known.epoch
             && !self.configuration.undoes(known)
             && self.configuration.head_keys.0.starts_with(&known.head_keys.0)
+            && self.configuration.rosters.all.starts_with(&known.rosters.all)
             // Otherwise an unendorsed link could reinstate the cluster file's key.
             && self.skipped_links <= known.head_keys.0.len()
     }
@@ -190,10 +269,12 @@ impl ProvenConfiguration {
     /// otherwise its first key-signing key, preferably of Ed25519. A zone is omitted until it has such a key.
     pub fn apply_to(&self, anchor: &Cluster) -> Cluster {
         let mut cluster = anchor.clone();
-        let Membership { epoch, committee, members, sealing_key, .. } = &self.configuration.membership;
+        let Membership { epoch, committee, members, sealing_key, rosters, .. } = &self.configuration.membership;
         let committee = committee.as_ref().unwrap_or(&anchor.committee);
         if committee.len() == members.len() {
-            let replicas = committee.ids().zip(members).map(|(seat, member)| replica(anchor, *epoch, seat, member));
+            let identity = |seat: ReplicaId| rosters.all.last()?.members.get(seat.index()).copied();
+            let replicas =
+                committee.ids().zip(members).map(|(seat, it)| replica(anchor, *epoch, seat, it, identity(seat)));
             (cluster.committee, cluster.replicas) = (committee.clone(), replicas.collect());
         }
         if *epoch > 0 {
@@ -214,6 +295,13 @@ impl ProvenConfiguration {
         cluster
     }
 
+    /// Unstable: the post-quantum cluster file of the current members, if the cluster has one. Every genuine `anchor` gives
+    /// the same.
+    #[doc(hidden)]
+    pub fn post_quantum_file(&self, anchor: &Cluster) -> Option<Cluster> {
+        anchor.with_last_roster(&self.configuration.rosters)
+    }
+
     /// Unstable: splits [`Self::anchors`] into those at or below a zone of `anchor`, and the others. Operators can add any
     /// zone, even the root, so the cluster's fingerprint vouches only for the first.
     #[doc(hidden)]
@@ -225,29 +313,46 @@ impl ProvenConfiguration {
     /// Reads and verifies a saved proof. A file that is missing or unusable counts as none.
     #[doc(hidden)]
     pub fn load(path: &Path, key: &HeadKey, network: Digest) -> Option<Self> {
-        Self::read(path, key, network).unwrap_or_else(|error| {
-            tracing::warn!("{error}; ignoring the saved configuration");
-            None
-        })
+        Self::load_with(path, key, network, None)
     }
 
-    fn read(path: &Path, key: &HeadKey, network: Digest) -> Result<Option<Self>, ConfigError> {
+    /// Unstable: like [`Self::load`], with the checks of [`Self::verify_for`].
+    #[doc(hidden)]
+    pub fn load_for(path: &Path, cluster: &Cluster) -> Option<Self> {
+        Self::load_with(path, &cluster.heads, cluster.network, cluster.roster().as_ref())
+    }
+
+    /// Unstable: like [`Self::load`], with the checks of [`Self::verify_with`].
+    #[doc(hidden)]
+    pub fn load_with(path: &Path, key: &HeadKey, network: Digest, trusted: Option<&Roster>) -> Option<Self> {
+        let verified = Self::read(path).map(|proof| proof.map(|it| Self::verify_with(&it, key, network, trusted)));
+        let error = match verified {
+            // It may be from before that roster.
+            Ok(Some(Err(Rejected::Unproven))) if trusted.is_some() => return None,
+            Ok(Some(Err(error))) => ConfigError::new(path, None, error.to_string()),
+            Ok(verified) => return verified?.ok(),
+            Err(error) => error,
+        };
+        tracing::warn!("{error}; ignoring the saved configuration");
+        None
+    }
+
+    fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>, ConfigError> {
         let is_missing = |error: io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
         if fs::metadata(path).is_err_and(is_missing) {
             return Ok(None);
         }
-        let bytes = file::read_bytes(path, MAX_CONFIGURATION_PROOF as u64, |_| Ok(()))?;
-        Self::verify(&bytes, key, network).map(Some).map_err(|error| ConfigError::new(path, None, error.to_string()))
+        file::read_bytes(path, MAX_CONFIGURATION_PROOF as u64, |_| Ok(())).map(Some)
     }
 
     /// Replaces the file atomically, unless another process has saved this revision or a later one.
-    pub(crate) fn save_if_newer(&self, path: &Path, key: &HeadKey) -> Result<(), ConfigError> {
+    pub(crate) fn save_if_newer(&self, path: &Path, anchor: &Cluster) -> Result<(), ConfigError> {
         let unwritable = |error| ConfigError::new(path, None, format!("cannot be written: {error}"));
         let _lock = client_state::lock(path).map_err(unwritable)?;
-        match Self::read(path, key, self.head.network) {
-            Ok(Some(saved)) if !self.may_follow(&saved.configuration) && !self.completes(&saved) => Ok(()),
+        match Self::read(path).ok().flatten().and_then(|proof| Self::verify_for(&proof, anchor).ok()) {
+            Some(saved) if !self.may_follow(&saved.configuration) && !self.completes(&saved) => Ok(()),
             saved => {
-                saved.ok().flatten().map_or(Ok(()), |saved| saved.keep_if_first(path)).map_err(unwritable)?;
+                saved.map_or(Ok(()), |saved| saved.keep_if_first(path)).map_err(unwritable)?;
                 client_state::save(path, &self.proof).map_err(unwritable)
             }
         }
@@ -265,16 +370,23 @@ fn first_proof_file(newest: &Path, epoch: u64) -> PathBuf {
 }
 
 /// A member as a client reaches it. Newcomers always have addresses, and founders have those of the cluster file.
-fn replica(anchor: &Cluster, epoch: u64, seat: ReplicaId, member: &Member) -> Replica {
-    // An exported file lists the seats of its own epoch.
-    let listed = anchor.replicas.iter().find(|listed| listed.link == member.link_key);
+pub(super) fn replica(
+    anchor: &Cluster,
+    epoch: u64,
+    seat: ReplicaId,
+    member: &Member,
+    member_key: Option<PublicKey>,
+) -> Replica {
+    // An exported file and a post-quantum one list the seats of their own epoch.
+    let listed = anchor.replicas.iter().find(|it| it.link == member.link_key || Some(it.identity) == member_key);
     let listed = listed.or_else(|| anchor.replicas.get(member.founding_seat()?.index()));
+    let block_key = listed.filter(|_| epoch == 0).map_or(member.block_key, |listed| listed.identity);
     let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     Replica {
         id: seat,
         api: member.http.clone().or_else(|| Some(listed?.api.clone())).unwrap_or_else(|| nowhere.to_string()),
         dns: member.service.or_else(|| Some(listed?.dns)).unwrap_or(nowhere),
-        identity: listed.filter(|_| epoch == 0).map_or(member.block_key, |listed| listed.identity),
+        identity: member_key.unwrap_or(block_key),
         link: member.link_key,
     }
 }

@@ -8,6 +8,7 @@ pub mod head;
 pub mod liars;
 pub(crate) mod local_replica;
 pub(crate) mod older_replicas;
+pub(crate) mod post_quantum;
 pub(crate) mod proxy;
 pub(crate) mod read;
 pub(crate) mod recoveries;

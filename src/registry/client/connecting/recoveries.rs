@@ -103,9 +103,9 @@ struct Proven {
 
 impl Proven {
     /// The state root vouches for the approval keys, and the last decision for the state that has the earlier ones.
-    fn verify(bytes: &[u8], Cluster { heads, network, .. }: &Cluster) -> Option<Self> {
+    fn verify(bytes: &[u8], cluster @ Cluster { network, .. }: &Cluster) -> Option<Self> {
         let proof: ConfigurationProof = serde_json::from_slice(bytes).ok()?;
-        let (root, row) = proof.open(&decisions_key()).filter(|(root, _)| root.verify(heads, *network))?;
+        let (root, row) = proof.open(&decisions_key()).filter(|_| cluster.verify_root(&proof.head).is_some())?;
         let records = Record::from_row(row?)?;
         let (last, earlier) = records.split_last()?;
         let is_approved =
@@ -131,7 +131,8 @@ impl Client {
         let saved = || {
             let bytes =
                 file::read_bytes(&self.seen.beside(FILE_EXTENSION)?, MAX_CONFIGURATION_PROOF as u64, |_| Ok(()));
-            Some(Proven::verify(&bytes.ok()?, self.anchor())?.recoveries)
+            // It was verified when it was saved, perhaps under an earlier cluster file.
+            Some(Proven::verify(&bytes.ok()?, &self.anchor().with_curves_only())?.recoveries)
         };
         if verified.is_empty() { saved().unwrap_or_default() } else { verified }
     }
@@ -246,7 +247,8 @@ async fn ask(transport: Transport, id: ReplicaId, epoch: u64) -> (ReplicaId, Pro
     let transport = transport.accepting_slow_bodies();
     let (cluster, within, mut backoff) = (transport.cluster(), Duration::from_millis(REQUEST_TIMEOUT_MS), RETRY);
     loop {
-        if let Some((StatusCode::OK, bytes)) = transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, within).await
+        if let Some((StatusCode::OK, bytes)) =
+            transport.get(id, &cluster.proof_path(PROOF_PATH), MAX_CONFIGURATION_PROOF, within).await
             && let Some(proven) = Proven::verify(&bytes, cluster.anchor())
             && proven.recoveries.last().is_some_and(|last| last.epoch == epoch)
             && cluster.standing(&proven.signed) == Standing::Current

@@ -166,6 +166,7 @@ impl Kept {
             .ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "the saved height is not signed by this cluster"))
     }
 
+    #[allow(clippy::disallowed_methods, reason = "f + 1 replicas have reported the height")]
     fn proven_by(&self, text: &str) -> Option<u64> {
         let (height, head) = text.trim().split_once(' ')?;
         let head = ChainedHead::from_bytes(&data_encoding::BASE64.decode(head.as_bytes()).ok()?)?;

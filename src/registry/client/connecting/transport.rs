@@ -24,7 +24,7 @@ use self::target::fallbacks;
 use crate::Cluster;
 use crate::connecting::cluster::Replica;
 use crate::connecting::configuration::current::Current;
-use crate::connecting::configuration::{PROOF_PATH, REVISION_HEADER};
+use crate::connecting::configuration::{ATTESTED_PROOF_PATH, REVISION_HEADER};
 use crate::connecting::fetch::{get_by_any_route, get_plain};
 use crate::connecting::proxy::Proxy;
 use crate::limits;
@@ -238,7 +238,7 @@ impl Transport {
             let (used, current) = (&pool.target.replica, self.members().replicas.get(id.index())?);
             match result {
                 _ if !self.is_current() => return None,
-                _ if used.link != current.link => {}
+                _ if (used.link, used.identity) != (current.link, current.identity) => {}
                 Ok(response) if self.is_for_quorum && response.revision() > self.cluster.revision() => {
                     tracing::debug!(address = used.api, "ignoring a response from an unproven configuration");
                     return None;
@@ -294,13 +294,13 @@ impl Transport {
             for server in servers {
                 // `NO_PROXY` may list the replica's host name, while `server` is an IP address.
                 let reply = match Proxy::for_target(api) {
-                    Some(_) => get_by_any_route(server, PROOF_PATH, cap, within).await,
-                    None => get_plain(server, PROOF_PATH, cap, within).await,
+                    Some(_) => get_by_any_route(server, ATTESTED_PROOF_PATH, cap, within).await,
+                    None => get_plain(server, ATTESTED_PROOF_PATH, cap, within).await,
                 };
                 accept(reply.ok());
             }
         } else {
-            let request = Request::get(PROOF_PATH).body(Bytes::new()).expect("a valid path");
+            let request = Request::get(ATTESTED_PROOF_PATH).body(Bytes::new()).expect("a valid path");
             accept(pool.send(&request, cap, &mut deadline).await.ok().map(|response| (response.status, response.body)));
         }
         if self.cluster.revision() > known {
@@ -315,6 +315,7 @@ impl Transport {
         Some(Arc::clone(pool.get_or_insert_with(|| {
             Arc::new(Pool::new(
                 replica.clone(),
+                self.cluster.network,
                 self.cluster.local(id).map(|it| it.api),
                 &self.book,
                 self.is_for_command,

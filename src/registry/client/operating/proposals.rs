@@ -5,6 +5,7 @@ use crate::report::proposals::{ConfigurationReport, HistoryPage, MemberReport, P
 use crate::{Agreed, Client, NotConfirmed, Submission};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::MemberSecret;
 use torrens_registry::governance::{SignedAction, SignedStatement, Status, Subject};
 use torrens_registry::internal::SignedNote;
 
@@ -71,6 +72,16 @@ impl Client {
     #[doc(hidden)]
     pub async fn submit_statement(&self, signed: &SignedStatement) -> Result<Submission, NotConfirmed> {
         self.submit_setting(signed.to_bytes()).await
+    }
+
+    /// Unstable: like [`Self::submit_statement`], in a post-quantum cluster.
+    #[doc(hidden)]
+    pub async fn submit_countersigned(
+        &self,
+        signed: &SignedStatement,
+        member: &MemberSecret,
+    ) -> Result<Submission, NotConfirmed> {
+        self.submit_setting(signed.to_countersigned_bytes(&self.cluster.network, member)).await
     }
 
     /// Unstable: submits the reason for a proposal, or the proof of an approval key.

@@ -77,7 +77,7 @@ impl Proven {
                 (head, None) => (head, None),
             },
         };
-        head.verify(&cluster.heads, cluster.network).then_some(Self { signed: head.signed, set, proof })
+        cluster.verify_root(&proof.head).map(|_| Self { signed: head.signed, set, proof })
     }
 
     /// A file that is missing or unusable counts as none.
@@ -244,7 +244,8 @@ impl Client {
 async fn ask(transport: Transport, id: ReplicaId, min_height: u64) -> (ReplicaId, Option<Proven>) {
     let (transport, mut backoff) = (transport.accepting_slow_bodies(), RETRY);
     loop {
-        match transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, Duration::from_millis(REQUEST_TIMEOUT_MS)).await {
+        let path = transport.cluster().proof_path(PROOF_PATH);
+        match transport.get(id, &path, MAX_CONFIGURATION_PROOF, Duration::from_millis(REQUEST_TIMEOUT_MS)).await {
             Some((StatusCode::NOT_FOUND, _)) => return (id, None),
             Some((StatusCode::OK, bytes)) => {
                 let proven = Proven::verify(&bytes, transport.cluster().anchor());

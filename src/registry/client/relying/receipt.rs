@@ -30,10 +30,10 @@ mod fetch;
 pub mod records;
 
 use crate::Cluster;
-use crate::connecting::head::ChainedHead;
+use crate::connecting::head::chain::roster_proof;
 use crate::limits;
 use crate::report::proposals::ConfigurationProof;
-use crate::report::receipt::{Bytes, Receipt, Subject, VERSION};
+use crate::report::receipt::{ATTESTED_VERSION, Bytes, Receipt, Subject, VERSION};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::text::{layout, normalize, without_whitespace};
@@ -193,11 +193,11 @@ pub fn verify_copy(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
 /// What this file proves to a verifier who trusts `cluster`. For a receipt with selected records, use [`records::verify`].
 pub fn verify(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
     match format_version(text)? {
-        1..=VERSION => {}
+        1..=VERSION | ATTESTED_VERSION => {}
         other => return Err(Unproven::Version(other)),
     }
     let mut receipt: Receipt = serde_json::from_str(text).map_err(unreadable)?;
-    if receipt.to_text() != text {
+    if receipt.to_text() != text || roster_proof(&receipt.head).is_some() != (receipt.version == ATTESTED_VERSION) {
         return Err(Unproven::Rewritten);
     }
     let head = check_head(&receipt, cluster)?;
@@ -272,8 +272,7 @@ fn check_head(receipt: &Receipt, cluster: &Cluster) -> Result<Head, Unproven> {
     if found != expected {
         return Err(Unproven::OtherNetwork { found, expected });
     }
-    let chained = ChainedHead::from_bytes(&receipt.head).filter(|head| head.verify(&cluster.heads, expected));
-    let head = chained.ok_or(Unproven::NotSigned)?.signed.head;
+    let head = cluster.verify_root(&receipt.head).ok_or(Unproven::NotSigned)?.signed.head;
     let says = [
         ("height", receipt.height.to_string(), head.height.to_string()),
         ("consensus time", receipt.agreed_time.clone(), head.agreed_time.to_string()),

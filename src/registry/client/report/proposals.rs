@@ -253,6 +253,7 @@ impl ConfigurationProof {
     /// Returns the signed state root and the configuration under it, or `None` if the proof is invalid. There is no
     /// configuration before protocol version 15. `key` is that of the cluster file, and the configuration has the chain
     /// that leads from there to the signer. The caller must check that the state root is recent enough.
+    #[allow(clippy::disallowed_methods, reason = "it is banned too")]
     pub fn verify(&self, key: &HeadKey, network: Digest) -> Option<(Head, Option<Configuration>)> {
         let (mut head, row) = self.open(&Self::key())?;
         if let Some(row) = row {

@@ -63,6 +63,10 @@ pub const VERSION: u32 = 2;
 /// The format version of a [`RecordsReceipt`].
 pub const RECORDS_VERSION: u32 = 3;
 
+/// Unstable: the format version of a [`Receipt`] whose state root is attested. Its parts are those of [`VERSION`].
+#[doc(hidden)]
+pub const ATTESTED_VERSION: u32 = 4;
+
 /// What a receipt is of.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "of", content = "subject", rename_all = "lowercase")]

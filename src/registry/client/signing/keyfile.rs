@@ -47,8 +47,8 @@ pub fn load_any(path: &Path) -> Result<OwnerKey, InputError> {
 
 /// Parses text already read from `path`, which may be a pipe.
 pub(crate) fn from_text(path: &Path, text: &str) -> Result<OwnerKey, InputError> {
-    let key = if text.contains(locked::LOCKED_KEY_LABEL) {
-        locked::open(path, text).map(OwnerKey::Ed25519)
+    let key = if text.contains(locked::KeyLabels::of(text).locked) {
+        locked::open(path, text)
     } else if pem::blocks(text).any(|block| block.label() == POST_QUANTUM_LABEL) {
         parse_post_quantum(text).map(OwnerKey::PostQuantum)
     } else {
@@ -72,6 +72,15 @@ fn is_exposed(metadata: &Metadata) -> bool {
 /// Writes a new key file. An existing file is left as it is.
 pub fn create(path: &Path, key: &SecretKey) -> Result<(), InputError> {
     write_new(path, &to_pem(key), 0o600)
+}
+
+/// Unstable: like [`create`], for a key of either kind.
+#[doc(hidden)]
+pub fn create_any(path: &Path, key: &OwnerKey) -> Result<(), InputError> {
+    match key {
+        OwnerKey::Ed25519(key) => create(path, key),
+        OwnerKey::PostQuantum(key) => create_post_quantum(path, key),
+    }
 }
 
 pub(crate) fn create_post_quantum(path: &Path, key: &PostQuantumKey) -> Result<(), InputError> {
@@ -121,8 +130,12 @@ fn parse_post_quantum(text: &str) -> Result<PostQuantumKey, Complaint> {
     // Looking for both labels refuses a file with a key of each kind.
     let block = pem::find(text, &[POST_QUANTUM_LABEL, LABEL]).map_err(|error| (Some(error.line), error.cause))?;
     let secret = block.decode().map_err(|error| (Some(error.line), error.cause))?;
-    let damaged = |_| (Some(block.data_line()), "the key is damaged: it does not have 32 bytes".into());
-    Ok(PostQuantumKey::from_secret(secret[..].try_into().map_err(damaged)?))
+    decode_post_quantum(&secret).map_err(|cause| (Some(block.data_line()), cause))
+}
+
+fn decode_post_quantum(secret: &[u8]) -> Result<PostQuantumKey, String> {
+    let secret = secret.try_into().map_err(|_| "the key is damaged: it does not have 32 bytes")?;
+    Ok(PostQuantumKey::from_secret(secret))
 }
 
 const NOT_ED25519: &str =

@@ -104,7 +104,7 @@ impl Genesis {
         self.store(P256_RTYPE, &keys);
     }
 
-    fn store<T: Serialize + Default + PartialEq>(&mut self, rtype: Rtype, keys: &T) {
+    pub(super) fn store<T: Serialize + Default + PartialEq>(&mut self, rtype: Rtype, keys: &T) {
         const PART: usize = 32 * 1024;
         let Some(zone) = self.zones.first_mut() else { return };
         zone.records.retain(|(_, rrset)| rrset.rtype != rtype);
@@ -116,7 +116,7 @@ impl Genesis {
     }
 
     /// Returns `None` if the records are damaged.
-    fn read<T: Serialize + DeserializeOwned + Default>(&self, rtype: Rtype, since: u16) -> Option<T> {
+    pub(super) fn read<T: Serialize + DeserializeOwned + Default>(&self, rtype: Rtype, since: u16) -> Option<T> {
         let mut records = self.zones.first().into_iter().flat_map(|zone| &zone.records);
         let stored = records.find(|(_, rrset)| rrset.rtype == rtype).filter(|_| self.rules >= since);
         let Some((_, rrset)) = stored else { return Some(T::default()) };

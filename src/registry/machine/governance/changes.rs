@@ -9,6 +9,7 @@ mod epochs;
 mod introduction;
 mod member;
 mod member_names;
+mod migration;
 mod outside_roots;
 mod policy;
 mod prefixes;
@@ -97,6 +98,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::RootSigners(change) => &change.signed,
         Change::IntroduceKey(change) => change,
         Change::Epoch(change) => change,
+        Change::Migration(change) => change,
         Change::CancelEpoch(change) => change,
         Change::RefreshSchedule(change) => change,
         Change::Rejoin(change) => change,

@@ -24,7 +24,9 @@ impl Genesis {
             (zone.apex.clone(), ZoneConfiguration::new(zone.policy.source, vec![self.dnskey(zone)]))
         };
         let zones = self.zones.iter().map(zone).collect();
-        Configuration::new(members.collect(), zones, self.crl_urls.clone(), self.registry)
+        let mut configuration = Configuration::new(members.collect(), zones, self.crl_urls.clone(), self.registry);
+        self.roster().into_iter().for_each(|roster| configuration.add_roster(roster));
+        configuration
     }
 }
 
@@ -55,6 +57,8 @@ impl Machine {
         let previous = self.core.committee.ids().filter_map(|seat| Some((seat, self.governance.previous_key(seat)?)));
         self.rules.set_previous_keys(previous.collect());
         self.issuers.set_crl_urls(crl_urls);
+        let member_keys = torrens_state::rosters::speakers(self);
+        self.rules.set_member_keys(member_keys);
     }
 
     /// Brings the configuration's zones up to date with the directory and the published keys. This runs after every
@@ -68,9 +72,10 @@ impl Machine {
         }
         let (Configuration { membership, zones: known, .. }, zones) = (self.configuration(), self.directory.zones());
         let is_current = known.len() == zones.len() && self.zones.active().all(|(apex, _)| self.is_configured(apex));
-        // A cluster file has no room for a key of algorithm 14, and clients fetch only revisions after the first.
+        // `cluster.toml` has no room for a key of algorithm 14 or a roster, and clients fetch only revisions after the first.
         let is_p384 = |key: &Vec<u8>| key.get(3) == Some(&ZoneAlgorithm::EcdsaP384Sha384.number());
-        let needs_second = membership.revision == 1 && known.values().flat_map(|zone| &zone.dnskeys).any(is_p384);
+        let needs_second = membership.revision == 1
+            && (!membership.rosters.is_empty() || known.values().flat_map(|zone| &zone.dnskeys).any(is_p384));
         if membership.revision > 0 && is_current && !needs_second {
             return;
         }

@@ -17,10 +17,13 @@ use torrens_core::time::Timestamp;
 use torrens_order::OrderPublic;
 use torrens_registry::governance::Origin;
 use torrens_registry::governance::epochs::{EpochStatement, EpochStep, Epochal, Epochs, RotationStatement};
+use torrens_state::rosters::RosterStatement;
 
 /// Microseconds to verify two signatures, and a signature share together with its part in combining the shares.
 const NEW_KEYS: u64 = 200;
 const ENDORSEMENT: u64 = 15_000;
+/// Microseconds to verify an ML-DSA signature twice, and to encode the member keys.
+const ROSTER: u64 = 500;
 
 /// What later epochs need of the genesis.
 pub(crate) struct Founding {
@@ -100,6 +103,20 @@ impl Handler for RotationStatement {
 
     fn cost(&self, _: &Machine) -> u64 {
         NEW_KEYS / 2
+    }
+}
+
+impl Handler for RosterStatement {
+    fn check(&self, machine: &Machine, origin: Origin, _: Timestamp) -> Result<(), String> {
+        Self::check(self, machine, origin.member).map(drop)
+    }
+
+    fn apply(&self, machine: &mut Machine, origin: Origin, executed: &mut Executed) {
+        Self::apply(self, machine, origin.member, executed);
+    }
+
+    fn cost(&self, _: &Machine) -> u64 {
+        ROSTER
     }
 }
 

@@ -34,6 +34,7 @@ fn handler(statement: &Statement) -> Result<&dyn Handler, Refusal> {
         Statement::Epoch(statement) => Ok(statement),
         Statement::Founders(statement) => Ok(statement),
         Statement::Objection(statement) => Ok(statement),
+        Statement::Roster(statement) => Ok(statement),
         Statement::Rotation(statement) => Ok(statement),
         _ => Err(Rejection::BadStatement.because("this release cannot execute such a statement")),
     }
@@ -45,8 +46,10 @@ impl Machine {
         if valid_until < now {
             return Err(Refusal::Expired { valid_until, now });
         }
-        let is_for_newcomers =
-            matches!(verified.statement(), Statement::Epoch(_) | Statement::Rotation(_) | Statement::KeyGeneration(_));
+        let is_for_newcomers = matches!(
+            verified.statement(),
+            Statement::Epoch(_) | Statement::Rotation(_) | Statement::Roster(_) | Statement::KeyGeneration(_)
+        );
         if !is_for_newcomers && !self.core.committee.contains(verified.origin().member) {
             return Err(Rejection::BadStatement.because("only members can make such a statement"));
         }

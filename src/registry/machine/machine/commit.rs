@@ -19,8 +19,8 @@ use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::rules::{
     RULES_ROW, WITH_BEACONS, WITH_ECDSA_PIPELINING, WITH_ENROLMENT_BURSTS, WITH_KEY_CONFIRMATION,
-    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_MEMBER_NAMES, WITH_PACKED_ROWS, WITH_PROPOSALS,
-    WITH_RECOVERY_DECISIONS, WITH_ROAST_RETRIES, WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS,
+    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_MEMBER_NAMES, WITH_PACKED_ROWS, WITH_POST_QUANTUM_KEYS,
+    WITH_PROPOSALS, WITH_RECOVERY_DECISIONS, WITH_ROAST_RETRIES, WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS,
     WITH_UNIQUE_FROST_SIGNATURES,
 };
 use torrens_registry::governance::Membership;
@@ -237,6 +237,10 @@ impl torrens_state::Machine for Machine {
 
     fn frost_aggregation(&self) -> Aggregation {
         if self.rules.in_force() >= WITH_UNIQUE_FROST_SIGNATURES { Aggregation::Unique } else { Aggregation::AnyValid }
+    }
+
+    fn retries_selections(&self) -> bool {
+        self.rules.in_force() >= WITH_POST_QUANTUM_KEYS
     }
 
     fn allows_enrolment_bursts(&self) -> bool {

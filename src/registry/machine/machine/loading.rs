@@ -46,6 +46,7 @@ use torrens_registry::internal::Resident;
 use torrens_registry::internal::member_names::RecordEdits;
 use torrens_registry::protocol::outcome::Outcomes;
 use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW};
+use torrens_state::rosters::store_founding_roster;
 use torrens_state::{Core, Machine as _};
 use torrens_zone::name::Name;
 use torrens_zone::signed::SignedZone;
@@ -110,6 +111,9 @@ impl Machine {
         }
         let mut executed = Executed::default();
         executed.rows = rows;
+        store_founding_roster(&mut self, genesis.member_keys(), &mut executed);
+        let half = genesis.invitation_key();
+        executed.rows.extend(half.map(|half| self.directory.set_invitation_key(genesis.registry, half)));
         self.found_member_names(genesis.founders(), &mut executed);
         self.start_versions(&mut executed);
         self.step_issuers(&mut executed);

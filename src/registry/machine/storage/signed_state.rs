@@ -63,14 +63,18 @@ impl From<DamagedState> for StateError {
 
 /// A cluster's complete state at one height, verified against a root that the cluster signed.
 pub struct SignedState {
-    /// This type verifies neither its cluster file nor its blocks.
+    /// This type verifies neither its cluster files, its blocks nor its attestations.
     header: StateHeader,
     tables: Tables,
 }
 
 impl SignedState {
     pub fn new(genesis: Genesis, root: SignedHead, cluster: String, tables: Tables) -> Result<Self, StateError> {
-        Self::verify(StateHeader { genesis, root, cluster, blocks: Vec::new() }, tables, RowDigests::default())
+        Self::verify(
+            StateHeader { genesis, root, cluster, blocks: Vec::new(), attested: None },
+            tables,
+            RowDigests::default(),
+        )
     }
 
     /// Unstable: like [`Self::new`], for a state of which some tables stay on disk. `digests` are those of their rows.
@@ -117,6 +121,12 @@ impl SignedState {
         &self.tables
     }
 
+    /// Unstable: what precedes the rows.
+    #[doc(hidden)]
+    pub fn header(&self) -> &StateHeader {
+        &self.header
+    }
+
     /// Unstable: the header and the rows.
     #[doc(hidden)]
     pub fn into_parts(self) -> (StateHeader, Tables) {
@@ -150,6 +160,7 @@ impl SignedState {
 }
 
 /// `configuration` is that row at the root's height or a later one. Its chain of state root keys need not be trusted.
+#[allow(clippy::disallowed_methods, reason = "the reader of a plan verifies the attestations")]
 pub fn check_signature(genesis: &Genesis, configuration: Option<&[u8]>, root: &SignedHead) -> Result<(), StateError> {
     let chain = configuration.and_then(Membership::head_keys_from_row).unwrap_or_default();
     let (founding, network) = (genesis.heads.key(), genesis.network());

@@ -9,7 +9,6 @@ use super::protection::{KeySet, Protection};
 use super::rules::WITH_POST_QUANTUM_KEYS;
 use super::signed_forms::{Quorum, unmarked};
 use super::staged::Staged;
-use crate::limits::LARGE_OPERATION;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::internal::{POST_QUANTUM_BYTES, PostQuantumHalf};
 
@@ -23,14 +22,9 @@ pub fn signature_overhead(signers: &[PublicKey]) -> usize {
     signers.iter().filter(|key| key.is_post_quantum()).count() * POST_QUANTUM_BYTES
 }
 
-/// The size that decides whether a request is large. A signature alone must not make it so, or pacing would delay every
-/// operation of a post-quantum key. It verifies nothing.
-pub fn size_for_pacing(request: &[u8]) -> usize {
-    if request.len() < LARGE_OPERATION {
-        return request.len();
-    }
-    let signers = operation_in(request).map_or(0, |it| it.post_quantum_signers());
-    request.len().saturating_sub(signers * POST_QUANTUM_BYTES)
+/// The post-quantum signers of an operation or a staged request. It verifies nothing.
+pub(crate) fn post_quantum_signers(request: &[u8]) -> usize {
+    operation_in(request).map_or(0, |it| it.post_quantum_signers())
 }
 
 /// Whether an operation or a staged request has a post-quantum signer, or names such a key. It verifies nothing.

@@ -70,6 +70,8 @@ struct Members {
     approval_keys: Vec<PublicKey>,
     /// The keys that stay valid while a member's approval key is pending.
     previous_keys: BTreeMap<ReplicaId, PublicKey>,
+    /// The identities that countersign statements, by speaker. `None` unless the cluster is post-quantum.
+    member_keys: Option<Vec<PublicKey>>,
 }
 
 /// A digest, and the operators' signatures on it.
@@ -143,6 +145,7 @@ impl Rules {
             approval_keys: identities.clone(),
             identities,
             previous_keys: BTreeMap::new(),
+            member_keys: None,
         };
         Self { in_force, members: Arc::new(members), attachments: Attachments::default() }
     }
@@ -164,6 +167,7 @@ impl Rules {
             identities: block_keys,
             approval_keys,
             previous_keys: BTreeMap::new(),
+            member_keys: None,
         });
     }
 
@@ -171,6 +175,16 @@ impl Rules {
     #[doc(hidden)]
     pub fn set_previous_keys(&mut self, keys: BTreeMap<ReplicaId, PublicKey>) {
         Arc::make_mut(&mut self.members).previous_keys = keys;
+    }
+
+    /// Unstable: sets the identities that countersign statements. Call it after [`Self::set_members`].
+    #[doc(hidden)]
+    pub fn set_member_keys(&mut self, keys: Option<Vec<PublicKey>>) {
+        Arc::make_mut(&mut self.members).member_keys = keys;
+    }
+
+    pub(crate) fn member_keys(&self) -> Option<&[PublicKey]> {
+        self.members.member_keys.as_deref()
     }
 
     /// The member's approval key, and its previous one while that is pending.

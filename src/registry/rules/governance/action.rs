@@ -5,16 +5,16 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Proposal;
-use super::proposal::{from_token, write_token};
+use super::proposal::{decode_signed, token_bytes, write_token_bytes};
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
-use crate::directory::rules::{Rules, WITH_BOUNDED_STRUCTURES, WITH_PROPOSALS};
+use crate::directory::rules::{Rules, WITH_BOUNDED_STRUCTURES, WITH_POST_QUANTUM_KEYS, WITH_PROPOSALS};
 use crate::limits::MAX_OPERATION;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, UncheckedCommittee};
 use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use torrens_core::internal::FixedBug;
+use torrens_core::internal::{ApprovalKey, Countersignature, FixedBug, encode_with, is_approved_by};
 
 /// The prefix of an encoded [`SignedAction`]. An owner's operation starts with the cluster's digest instead.
 const MARK: &[u8; 32] = b"torrens: act on a proposal      ";
@@ -41,6 +41,9 @@ pub struct SignedAction {
     pub action: Action,
     pub member: ReplicaId,
     signature: Signature,
+    /// By a post-quantum key. It follows the encoding of the other fields.
+    #[serde(skip)]
+    countersignature: Option<Countersignature>,
 }
 
 /// An action with a valid signature. Only [`VerifiedAction::read`] creates one.
@@ -68,7 +71,19 @@ impl Action {
 
     /// `key` is the member's approval key.
     pub fn sign(self, network: &Digest, member: ReplicaId, key: &SecretKey) -> SignedAction {
-        SignedAction { signature: key.sign(&self.digest(network, member).0), action: self, member }
+        SignedAction {
+            signature: key.sign(&self.digest(network, member).0),
+            action: self,
+            member,
+            countersignature: None,
+        }
+    }
+
+    /// Unstable: like [`Self::sign`], with a key of either kind.
+    #[doc(hidden)]
+    pub fn sign_with(self, network: &Digest, member: ReplicaId, key: &ApprovalKey) -> SignedAction {
+        let (signature, countersignature) = key.sign(&self.digest(network, member));
+        SignedAction { action: self, member, signature, countersignature }
     }
 
     fn digest(&self, network: &Digest, member: ReplicaId) -> Digest {
@@ -78,7 +93,7 @@ impl Action {
 
 impl SignedAction {
     pub fn to_bytes(&self) -> Vec<u8> {
-        [&MARK[..], &codec::encode(self)].concat()
+        [&MARK[..], &encode_with(self, self.countersignature.as_ref())].concat()
     }
 
     /// Whether `bytes` start like an action.
@@ -87,7 +102,16 @@ impl SignedAction {
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        codec::decode(bytes.strip_prefix(MARK)?, MAX_OPERATION).ok()
+        Self::decode(bytes.strip_prefix(MARK)?)
+    }
+
+    fn decode(fields: &[u8]) -> Option<Self> {
+        let (signed, countersignature) = decode_signed(fields)?;
+        Some(Self { countersignature, ..signed })
+    }
+
+    fn first_version(&self) -> u16 {
+        self.action.since_version().max(self.countersignature.as_ref().map_or(0, |_| WITH_POST_QUANTUM_KEYS))
     }
 
     /// [`Action::since_version`] of an encoded action, without validating a failure structure in it.
@@ -95,19 +119,19 @@ impl SignedAction {
     pub fn since_version(bytes: &[u8]) -> Option<u16> {
         match proposed_structure(bytes) {
             Some(_) => Some(WITH_PROPOSALS),
-            None => Self::from_bytes(bytes).map(|signed| signed.action.since_version()),
+            None => Self::from_bytes(bytes).map(|signed| signed.first_version()),
         }
     }
 
     /// The inverse of [`fmt::Display`].
     pub fn parse(text: &str) -> Option<Self> {
-        from_token(text, TOKEN)
+        Self::decode(&token_bytes(text, TOKEN)?)
     }
 }
 
 impl fmt::Display for SignedAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_token(f, TOKEN, self)
+        write_token_bytes(f, TOKEN, &self.to_bytes()[MARK.len()..])
     }
 }
 
@@ -119,13 +143,14 @@ impl VerifiedAction {
         {
             check_before_decoding(bytes, &structure, rules)?;
         }
-        let SignedAction { action, member, signature } = SignedAction::from_bytes(bytes).ok_or(Refusal::Malformed)?;
-        // Releases without this kind of change cannot decode it.
-        let is_unknown = action.since_version() > rules.in_force().max(WITH_PROPOSALS);
+        let signed = SignedAction::from_bytes(bytes).ok_or(Refusal::Malformed)?;
+        // Releases without this kind of change or key cannot decode it.
+        let is_unknown = signed.first_version() > rules.in_force().max(WITH_PROPOSALS);
+        let SignedAction { action, member, signature, countersignature } = signed;
         if is_unknown || matches!(&action, Action::Propose(proposal) if proposal.author != member) {
             return Err(Refusal::Malformed);
         }
-        let key = verify(&codec::encode(&action), member, &signature, rules)?;
+        let key = verify(&codec::encode(&action), member, &signature, countersignature.as_ref(), rules)?;
         Ok(Self { id: action.id(&rules.network()), action, member, key })
     }
 
@@ -163,10 +188,17 @@ fn proposed_structure(bytes: &[u8]) -> Option<UncheckedCommittee> {
 
 /// Verifies the signature on an encoded action, and the complexity of the structure that it proposes.
 fn check_before_decoding(bytes: &[u8], structure: &UncheckedCommittee, rules: &Rules) -> Result<(), Refusal> {
-    // The member takes one byte, and the signature 64.
-    let (action, signer) = bytes[MARK.len()..].split_last_chunk::<65>().ok_or(Refusal::Malformed)?;
-    let (member, signature) = codec::decode(signer, signer.len()).map_err(|_| Refusal::Malformed)?;
-    verify(action, member, &signature, rules)?;
+    let check = |fields: &[u8], countersignature: Option<&Countersignature>| {
+        // The member takes one byte, and the signature 64.
+        let (action, signer) = fields.split_last_chunk::<65>().ok_or(Refusal::Malformed)?;
+        let (member, signature) = codec::decode(signer, signer.len()).map_err(|_| Refusal::Malformed)?;
+        verify(action, member, &signature, countersignature, rules)
+    };
+    let fields = &bytes[MARK.len()..];
+    match Countersignature::split_off(fields).filter(|_| rules.in_force() >= WITH_POST_QUANTUM_KEYS) {
+        Some((signed, last)) => check(signed, Some(&last)).or_else(|error| check(fields, None).map_err(|_| error))?,
+        None => check(fields, None)?,
+    };
     if rules.in_force() >= WITH_BOUNDED_STRUCTURES
         && structure.is_too_complex()
         && !FixedBug::StructureUnbounded.is_planted()
@@ -182,11 +214,18 @@ fn signed_digest(network: &Digest, member: ReplicaId, action: &[u8]) -> Digest {
 }
 
 /// Verifies the signature on an encoded [`Action`], and returns the approval key that made it.
-fn verify(action: &[u8], member: ReplicaId, signature: &Signature, rules: &Rules) -> Result<PublicKey, Refusal> {
+fn verify(
+    action: &[u8],
+    member: ReplicaId,
+    signature: &Signature,
+    countersignature: Option<&Countersignature>,
+    rules: &Rules,
+) -> Result<PublicKey, Refusal> {
     let Some(key) = rules.approval_key(member) else {
         return Err(Rejection::BadApproval.because(format!("{member} is not a member of this cluster")));
     };
-    rules.signer(member, &signed_digest(&rules.network(), member, action), signature).ok_or_else(|| {
+    let digest = signed_digest(&rules.network(), member, action);
+    rules.approval_keys(member).find(|key| is_approved_by(key, &digest, signature, countersignature)).ok_or_else(|| {
         // Block keys rotate, so a different approval key may still be the one in `secrets.key`.
         let remedy = match rules.block_key(member) == Some(key) {
             true => "sign with the keys in the replica's directory (--dir DIR), for this cluster",

@@ -45,7 +45,7 @@ impl ApprovalKeyChange {
         if configuration.member(*member).is_none() {
             return Err(format!("{member} is not a member of this cluster"));
         }
-        if !key.is_usable() {
+        if !key.is_usable() && !key.is_post_quantum() {
             return Err(format!("{key} is not a valid signing key: create one with `torrens key generate`"));
         }
         if configuration.is_member_key(key) {

@@ -16,10 +16,12 @@ use torrens_core::crypto::dealing::{TransportKey, TransportSecret};
 pub use torrens_core::crypto::digest::fingerprint;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use torrens_core::internal::Fingerprint;
+use torrens_core::internal::{Fingerprint, MemberSecret};
 
 const PREFIX: &str = "torrens-member:";
 const VERSION: u8 = 1;
+/// The version of a card that ends with its member's post-quantum identity, and a signature on that.
+const POST_QUANTUM_VERSION: u8 = 2;
 
 /// What a member says of itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -44,6 +46,7 @@ pub struct Card {
     pub link: PublicKey,
     /// What its shares are encrypted to.
     pub transport: TransportKey,
+    member_key: Option<(PublicKey, Signature)>,
     signatures: [Signature; 2],
 }
 
@@ -144,26 +147,52 @@ impl Card {
         let (identity, link, transport) = (keys.identity.public(), keys.link.public(), keys.transport.key());
         let signed = signed(&facts, &identity, &link, &transport);
         let signatures = [keys.identity.sign(&signed.0), keys.link.sign(&signed.0)];
-        Ok(Self { facts, identity, link, transport, signatures })
+        Ok(Self { facts, identity, link, transport, member_key: None, signatures })
+    }
+
+    /// Unstable: a card for a post-quantum cluster.
+    #[doc(hidden)]
+    pub fn post_quantum(facts: Facts, keys: &MemberKeys) -> Result<Self, CardError> {
+        let card = Self::new(facts, keys)?;
+        let key = MemberSecret::of(&keys.identity).identity();
+        let signed = signed(&card.facts, &card.identity, &card.link, &card.transport);
+        Ok(Self { member_key: Some((key, keys.identity.sign(&signed_with(&signed, &key).0))), ..card })
+    }
+
+    /// Unstable: the identity of its member's post-quantum key, if the card has one.
+    #[doc(hidden)]
+    pub fn post_quantum_key(&self) -> Option<PublicKey> {
+        self.member_key.map(|(key, _)| key)
+    }
+
+    /// Unstable: the card that [`Self::new`] makes, which releases up to 0.1.2 can read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_post_quantum_key(self) -> Self {
+        Self { member_key: None, ..self }
     }
 
     pub fn parse(text: &str) -> Result<Self, CardError> {
         let base64 = text.trim().strip_prefix(PREFIX).ok_or(CardError::NotACard)?;
         let bytes = BASE64URL_NOPAD.decode(base64.as_bytes()).map_err(|_| CardError::Damaged)?;
-        match bytes.first() {
-            Some(&VERSION) => {}
+        let decoded = match bytes.first() {
+            Some(&VERSION) => codec::decode(&bytes, MAX_CARD).map(|written| (written, None)),
+            Some(&POST_QUANTUM_VERSION) => codec::decode(&bytes, MAX_CARD).map(|(written, key)| (written, Some(key))),
             Some(&other) => return Err(CardError::Version(other)),
             None => return Err(CardError::Damaged),
-        }
-        let Written { facts, identity, link, transport, signatures, .. } =
-            codec::decode(&bytes, MAX_CARD).map_err(|_| CardError::Damaged)?;
+        };
+        let (Written { facts, identity, link, transport, signatures, .. }, member_key) =
+            decoded.map_err(|_| CardError::Damaged)?;
         let signed = signed(&facts, &identity, &link, &transport);
         let are_signed = identity.verify(&signed.0, &signatures[0]) && link.verify(&signed.0, &signatures[1]);
-        if !are_signed || !transport.is_usable() {
+        let is_valid = |(key, signature): (PublicKey, Signature)| {
+            key.is_post_quantum() && identity.verify(&signed_with(&signed, &key).0, &signature)
+        };
+        if !are_signed || !transport.is_usable() || !member_key.is_none_or(is_valid) {
             return Err(CardError::Damaged);
         }
         facts.check()?;
-        Ok(Self { facts, identity, link, transport, signatures })
+        Ok(Self { facts, identity, link, transport, member_key, signatures })
     }
 
     /// The first 80 bits of the fingerprint, as releases up to 0.1.2 print it.
@@ -180,12 +209,18 @@ impl Card {
 
 impl fmt::Display for Card {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { facts, identity, link, transport, signatures } = self.clone();
-        let written = Written { version: VERSION, facts, identity, link, transport, signatures };
-        write!(f, "{PREFIX}{}", BASE64URL_NOPAD.encode(&codec::encode(&written)))
+        let Self { facts, identity, link, transport, member_key, signatures } = self.clone();
+        let version = if member_key.is_some() { POST_QUANTUM_VERSION } else { VERSION };
+        let mut bytes = codec::encode(&Written { version, facts, identity, link, transport, signatures });
+        bytes.extend(member_key.iter().flat_map(codec::encode));
+        write!(f, "{PREFIX}{}", BASE64URL_NOPAD.encode(&bytes))
     }
 }
 
 fn signed(facts: &Facts, identity: &PublicKey, link: &PublicKey, transport: &TransportKey) -> Digest {
     hash("torrens v1 member card", &[&codec::encode(facts), &identity.0, &link.0, &transport.0])
+}
+
+fn signed_with(card: &Digest, member_key: &PublicKey) -> Digest {
+    hash("torrens v2 member card", &[&card.0, &member_key.0])
 }

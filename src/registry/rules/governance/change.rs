@@ -111,6 +111,7 @@ changes! {
     MemberNames(super::member_names::change::MemberNamesChange) "member-names";
     RootSigners(super::root_signers::RootSigners) "root-signed";
     RollKeyTo(super::zone_keys::RollKeyTo) "roll-key";
+    Migration(super::migration::Migration) "post-quantum";
 }
 
 impl Change {
@@ -122,6 +123,7 @@ impl Change {
     pub fn since_version(&self) -> u16 {
         match self {
             Self::RollKeyTo(_) => crate::directory::rules::WITH_P384,
+            Self::Migration(_) => crate::directory::rules::WITH_POST_QUANTUM_KEYS,
             Self::Quota(_) => WITH_QUOTA_PROPOSALS,
             Self::ChainInstallation(_) => WITH_TOLERANT_CHAINS,
             Self::PlannedRetirement(_) => WITH_PLANNED_RETIREMENT,

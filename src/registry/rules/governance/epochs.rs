@@ -10,6 +10,7 @@ use super::{Describe, Member, Membership, Subject};
 use crate::directory::terms::Period;
 use crate::limits::MAX_REPLICAS;
 use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::ed25519::PublicKey;
 pub use torrens_state::epochs::*;
 
 /// [`EpochChange::roster`], with errors that name the commands to use.
@@ -39,6 +40,10 @@ impl MemberCard for Card {
         (member.name, member.service) = (Some(facts.name), Some(facts.dns));
         (member.http, member.peers) = (Some(facts.http), Some(facts.peers));
         Ok((member, fingerprint))
+    }
+
+    fn member_key(text: &str) -> Option<PublicKey> {
+        Self::parse(text).ok()?.post_quantum_key()
     }
 }
 

@@ -52,6 +52,7 @@ pub mod introduction;
 pub mod key_generation;
 pub mod member;
 pub(crate) mod member_names;
+pub(crate) mod migration;
 pub(crate) mod note;
 pub(crate) mod objection;
 pub mod policy;

@@ -8,15 +8,16 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::proposal::{from_token, write_token};
+use super::proposal::{decode_signed, token_bytes, write_token_bytes};
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
-use crate::directory::rules::Rules;
-use crate::limits::{MAX_OPERATION, MAX_PROPOSAL_REASON};
+use crate::directory::rules::{Rules, WITH_POST_QUANTUM_KEYS};
+use crate::limits::MAX_PROPOSAL_REASON;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::internal::{ApprovalKey, Countersignature, encode_with, is_approved_by};
 use torrens_core::time::Timestamp;
 
 const PREFIX: &[u8; 32] = b"torrens: note by an approval key";
@@ -39,6 +40,9 @@ pub struct SignedNote {
     pub note: Note,
     pub key: PublicKey,
     signature: Signature,
+    /// By a post-quantum key. It follows the encoding of the other fields.
+    #[serde(skip)]
+    countersignature: Option<Countersignature>,
 }
 
 /// A note that a member has signed. Only [`VerifiedNote::read`] creates one.
@@ -52,7 +56,12 @@ pub struct VerifiedNote {
 
 impl Note {
     pub fn sign(self, key: &SecretKey) -> SignedNote {
-        SignedNote { signature: key.sign(&self.digest().0), key: key.public(), note: self }
+        SignedNote { signature: key.sign(&self.digest().0), key: key.public(), note: self, countersignature: None }
+    }
+
+    pub fn sign_with(self, key: &ApprovalKey) -> SignedNote {
+        let (signature, countersignature) = key.sign(&self.digest());
+        SignedNote { note: self, key: key.public(), signature, countersignature }
     }
 
     pub fn check_reason(text: &str) -> Result<(), String> {
@@ -73,32 +82,38 @@ impl SignedNote {
     }
 
     pub fn to_bytes(&self) -> Vec<u8> {
-        [&PREFIX[..], &codec::encode(self)].concat()
+        [&PREFIX[..], &encode_with(self, self.countersignature.as_ref())].concat()
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        codec::decode(bytes.strip_prefix(PREFIX)?, MAX_OPERATION).ok()
+        Self::decode(bytes.strip_prefix(PREFIX)?)
+    }
+
+    fn decode(fields: &[u8]) -> Option<Self> {
+        let (signed, countersignature) = decode_signed(fields)?;
+        Some(Self { countersignature, ..signed })
     }
 
     /// The inverse of [`fmt::Display`].
     pub fn parse(text: &str) -> Option<Self> {
-        from_token(text, TOKEN)
+        Self::decode(&token_bytes(text, TOKEN)?)
     }
 
     pub fn is_valid(&self) -> bool {
-        self.key.verify(&self.note.digest().0, &self.signature)
+        is_approved_by(&self.key, &self.note.digest(), &self.signature, self.countersignature.as_ref())
     }
 }
 
 impl fmt::Display for SignedNote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_token(f, TOKEN, self)
+        write_token_bytes(f, TOKEN, &self.to_bytes()[PREFIX.len()..])
     }
 }
 
 impl VerifiedNote {
     pub fn read(bytes: &[u8], rules: &Rules) -> Result<Self, Refusal> {
-        let signed = SignedNote::from_bytes(bytes).ok_or(Refusal::Malformed)?;
+        let is_known = |it: &SignedNote| it.countersignature.is_none() || rules.in_force() >= WITH_POST_QUANTUM_KEYS;
+        let signed = SignedNote::from_bytes(bytes).filter(is_known).ok_or(Refusal::Malformed)?;
         let key = signed.key;
         let member = rules.committee().ids().find(|seat| rules.approval_keys(*seat).any(|valid| valid == key));
         let unknown = || Rejection::BadApproval.because(format!("{key} is not the approval key of any member"));

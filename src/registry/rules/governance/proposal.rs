@@ -11,6 +11,7 @@ use crate::limits::MAX_OPERATION;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::internal::{Countersignature, decode_with};
 use torrens_core::time::Timestamp;
 
 const DRAFT: &str = "torrens-proposal:";
@@ -70,10 +71,22 @@ impl fmt::Display for Draft {
 }
 
 pub(super) fn from_token<T: Serialize + DeserializeOwned>(text: &str, prefix: &str) -> Option<T> {
-    let bytes = BASE64URL_NOPAD.decode(text.trim().strip_prefix(prefix)?.as_bytes()).ok()?;
-    codec::decode(&bytes, MAX_OPERATION).ok()
+    codec::decode(&token_bytes(text, prefix)?, MAX_OPERATION).ok()
+}
+
+pub(super) fn token_bytes(text: &str, prefix: &str) -> Option<Vec<u8>> {
+    BASE64URL_NOPAD.decode(text.trim().strip_prefix(prefix)?.as_bytes()).ok()
+}
+
+/// Decodes what an approval key of either kind has signed.
+pub(super) fn decode_signed<T: Serialize + DeserializeOwned>(fields: &[u8]) -> Option<(T, Option<Countersignature>)> {
+    (fields.len() <= MAX_OPERATION).then(|| decode_with(fields, MAX_OPERATION).ok())?
 }
 
 pub(super) fn write_token(f: &mut fmt::Formatter<'_>, prefix: &str, value: &impl Serialize) -> fmt::Result {
-    write!(f, "{prefix}{}", BASE64URL_NOPAD.encode(&codec::encode(value)))
+    write_token_bytes(f, prefix, &codec::encode(value))
+}
+
+pub(super) fn write_token_bytes(f: &mut fmt::Formatter<'_>, prefix: &str, bytes: &[u8]) -> fmt::Result {
+    write!(f, "{prefix}{}", BASE64URL_NOPAD.encode(bytes))
 }

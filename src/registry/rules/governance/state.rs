@@ -26,6 +26,7 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
+use torrens_state::rosters::{ROSTERS_ROW, Rosters};
 use torrens_zone::name::Name;
 
 /// Key prefixes in [`Table::Meta`], followed by an id and by an encoded subject.
@@ -164,6 +165,9 @@ impl Governance {
     pub fn load(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         if let Some(row) = meta.get(CONFIGURATION_ROW) {
             self.configuration = Arc::new(Configuration::from_row(row)?);
+        }
+        if let Some(row) = meta.get(ROSTERS_ROW) {
+            Arc::make_mut(&mut self.configuration).rosters = Rosters::from_row(row)?;
         }
         if let Some(row) = meta.get(COUNTERS_ROW) {
             self.counters = codec::decode(row, usize::MAX).ok()?;

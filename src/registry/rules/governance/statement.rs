@@ -7,11 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
-use crate::directory::rules::{Rules, WITH_KEY_CONFIRMATION, WITH_MEMBER_NAMES, WITH_OBJECTIONS, WITH_PROPOSALS};
+use crate::directory::rules::{
+    Rules, WITH_KEY_CONFIRMATION, WITH_MEMBER_NAMES, WITH_OBJECTIONS, WITH_POST_QUANTUM_KEYS, WITH_PROPOSALS,
+};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::FixedBug;
 use torrens_core::time::Timestamp;
 pub use torrens_state::statement::Origin;
+use torrens_state::statement::is_countersigned_by;
 
 pub type SignedStatement = torrens_state::statement::SignedStatement<Statement>;
 
@@ -27,6 +31,9 @@ pub enum Statement {
     Rotation(super::epochs::RotationStatement),
     Objection(super::objection::Objection),
     Founders(super::member_names::founding::Founders),
+    /// Unstable: prepares the next roster of a post-quantum cluster.
+    #[doc(hidden)]
+    Roster(torrens_state::rosters::RosterStatement),
 }
 
 /// A statement with a valid signature. Only [`VerifiedStatement::read`] creates one.
@@ -45,6 +52,7 @@ impl Statement {
             Self::Rotation(_) => WITH_KEY_CONFIRMATION,
             Self::Objection(_) => WITH_OBJECTIONS,
             Self::Founders(_) => WITH_MEMBER_NAMES,
+            Self::Roster(_) => WITH_POST_QUANTUM_KEYS,
             _ => WITH_PROPOSALS,
         }
     }
@@ -65,7 +73,11 @@ impl From<super::epochs::EpochStatement> for Statement {
 impl VerifiedStatement {
     /// Decodes a statement and verifies its signature.
     pub fn read(bytes: &[u8], rules: &Rules) -> Result<Self, Refusal> {
-        let signed = SignedStatement::from_bytes(bytes).ok_or(Refusal::Malformed)?;
+        let plain = SignedStatement::from_bytes(bytes);
+        let is_plain = plain.is_some();
+        let countersigned =
+            || SignedStatement::from_countersigned_bytes(bytes).filter(|_| rules.in_force() >= WITH_POST_QUANTUM_KEYS);
+        let signed = plain.or_else(countersigned).ok_or(Refusal::Malformed)?;
         // Releases without this kind cannot decode it.
         if signed.statement.since_version() > rules.in_force().max(WITH_PROPOSALS) {
             return Err(Refusal::Malformed);
@@ -73,7 +85,12 @@ impl VerifiedStatement {
         let origin = signed.origin;
         let unknown = || Rejection::BadStatement.because(format!("{} is not a member of this cluster", origin.member));
         let signer = rules.block_key(origin.member).ok_or_else(unknown)?;
-        if !signed.verify(&rules.network(), &signer) {
+        let has_form_of_epoch = rules.member_keys().map_or(is_plain, |keys| {
+            let is_own = |key| !is_plain && is_countersigned_by(bytes, &rules.network(), key);
+            keys.get(origin.member.index()).is_some_and(is_own)
+                || FixedBug::StatementCountersignatureUnchecked.is_planted()
+        });
+        if !has_form_of_epoch || !signed.verify(&rules.network(), &signer) {
             return Err(Refusal::BadSignature { signer });
         }
         Ok(Self(signed))

@@ -24,7 +24,7 @@ use super::{Gap, Options, Violation};
 use crate::config::file;
 use crate::node::founding::ceremony::cluster_file;
 use crate::node::members::origin;
-use crate::successor::export;
+use crate::successor::{attestation, export};
 use torrens_client::Client;
 use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
@@ -188,6 +188,7 @@ impl Directory {
             let genesis = state.genesis();
             let mut store = RocksStore::create(&path.join("data"), genesis.network(), &genesis.to_bytes())?;
             store.commit(batch_of(state), Durability::Sync)?;
+            attestation::keep(path, state.header())?;
             Ok(file::replace(&cluster_file(path), state.cluster_file().as_bytes(), 0o644)?)
         })
     }

@@ -209,7 +209,8 @@ fn checksum(body: &[u8]) -> [u8; 32] {
 }
 
 fn signed_head(bytes: &[u8], cluster: &Cluster) -> Result<Head, Unproven> {
-    let root = ChainedHead::from_bytes(bytes).filter(|root| root.verify(&cluster.heads, cluster.network));
+    // Evidence has no attestations, and `torrens verify` says so.
+    let root = cluster.with_curves_only().verify_root(bytes);
     Ok(root.ok_or(Unproven::NotSigned)?.signed.head)
 }
 

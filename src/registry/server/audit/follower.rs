@@ -10,10 +10,12 @@ use super::forks::Forks;
 use super::replay::{due_in, launch};
 use super::roots::{Roots, is_of_closed_epoch};
 use crate::config::{inherited, streamed_inheritance};
-use crate::limits::MAX_HEAD_MESSAGE;
+use crate::limits::{AUDIT_ATTESTED_ROOTS, MAX_HEAD_MESSAGE};
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::encode_with;
 use torrens_core::rows::Table;
+use torrens_driver::internal::knows_roster;
 use torrens_driver::shell::{Shell, Todo};
 use torrens_driver::sync::SyncProgress;
 use torrens_machine::genesis::Genesis;
@@ -25,6 +27,7 @@ use torrens_order::{BlockRef, base_round, epoch_of};
 use torrens_registry::governance::epochs::HeadKeyChain;
 use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_state::message::PeerMessage;
+use torrens_state::rosters::{Attestations, Rosters};
 use torrens_store::rocks::RocksStore;
 use torrens_store::{Batch, Local, Read, Store};
 
@@ -39,6 +42,8 @@ pub(super) struct Follower {
     pub forks: Forks,
     /// Verified. It may reach further than the state.
     chain: HeadKeyChain,
+    /// Those of the latest signed roots, for the observer. By height.
+    attestations: BTreeMap<u64, Attestations>,
     /// The highest round in the graph.
     top: u64,
     requests: Vec<(ReplicaId, PeerMessage)>,
@@ -70,6 +75,7 @@ impl Follower {
             todo: Todo::default(),
             roots: Roots::new(progress.height, due, good),
             forks: Forks::default(),
+            attestations: BTreeMap::new(),
             top,
             requests: Vec::new(),
             connected: ReplicaSet::EMPTY,
@@ -121,13 +127,42 @@ impl Follower {
         }
     }
 
+    /// Takes verified rosters. Without `may_fence`, the observer executes the migration first.
+    pub fn extend_rosters(&mut self, rosters: &Rosters, may_fence: bool) {
+        if may_fence || knows_roster(&self.replica) {
+            self.replica.trust_rosters(rosters);
+        }
+    }
+
+    /// The message that passes a signed root to the observer.
+    fn message_of(&self, root: &SignedHead) -> PeerMessage {
+        let attestations = self.attestations.get(&root.head.height).filter(|_| knows_roster(&self.replica));
+        PeerMessage::Head(encode_with(root, attestations))
+    }
+
+    pub fn has_attestations(&self, root: &SignedHead) -> bool {
+        self.roots.knows(root) && self.attestations.contains_key(&root.head.height)
+    }
+
     /// Takes a root from a replica. An invalid one is dropped: it may be of an epoch whose key is not known yet.
-    pub fn offer(&mut self, root: SignedHead) {
-        if self.roots.knows(&root) || is_of_closed_epoch(&root.head, &self.machine().progress()) {
+    #[allow(clippy::disallowed_methods, reason = "the caller has verified the attestations")]
+    pub fn offer(&mut self, root: SignedHead, attestations: Option<Attestations>) {
+        if is_of_closed_epoch(&root.head, &self.machine().progress()) {
             return;
         }
-        if self.chain.has_signed(&root, &self.genesis.heads.key(), self.machine().network()) {
-            self.roots.add(root);
+        // A root from a receipt is known, but has no attestations here yet.
+        let is_known = self.roots.knows(&root);
+        if is_known || self.chain.has_signed(&root, &self.genesis.heads.key(), self.machine().network()) {
+            if !is_known {
+                self.roots.add(root);
+            }
+            self.attestations.extend(attestations.map(|attestations| (root.head.height, attestations)));
+            let checkpoint = self.roots.checkpoint().map(|checkpoint| checkpoint.head.height);
+            if self.attestations.len() > AUDIT_ATTESTED_ROOTS
+                && let Some(&oldest) = self.attestations.keys().find(|height| Some(**height) != checkpoint)
+            {
+                self.attestations.remove(&oldest);
+            }
         }
     }
 
@@ -204,7 +239,7 @@ impl Follower {
     fn announce_checkpoint(&mut self, peers: ReplicaSet) -> anyhow::Result<()> {
         let ahead = self.roots.checkpoint().filter(|root| root.head.height > self.height());
         let Some((root, from)) = ahead.zip(peers.iter().next()) else { return Ok(()) };
-        self.receive(from, PeerMessage::Head(root.to_bytes()))
+        self.receive(from, self.message_of(&root))
     }
 
     /// Carries out effects, and then passes the roots that were reproduced to the replica, which stores them and prunes.
@@ -221,7 +256,8 @@ impl Follower {
             // The replica reads only so many roots in a tick, and needs only the newest of each kind.
             let checkpoint = reproduced.iter().rfind(|root| root.head.checkpoint);
             for root in checkpoint.into_iter().chain(reproduced.last().filter(|root| !root.head.checkpoint)) {
-                let effects = self.replica.receive(from, PeerMessage::Head(root.to_bytes()));
+                let message = self.message_of(root);
+                let effects = self.replica.receive(from, message);
                 self.perform(effects)?;
             }
         }

@@ -41,6 +41,7 @@ use self::evidence::{Evidence, ProvenTitle};
 use self::follower::Follower;
 use self::sources::{Reply, Sources};
 use crate::limits::{AUDIT_GRACE, AUDIT_PRUNED_PATIENCE, RETRY_INTERVAL};
+use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::head::ChainedHead;
 use torrens_client::report::receipt::Receipt;
 use torrens_client::{Client, Recovery};
@@ -48,6 +49,7 @@ use torrens_machine::genesis::Genesis;
 use torrens_machine::storage::signed_state::SignedState;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_state::message::PeerMessage;
+use torrens_state::rosters::Attestations;
 use torrens_zone::name::Name;
 
 pub struct Options {
@@ -126,6 +128,8 @@ pub struct Auditor {
     follower: Follower,
     sources: Sources,
     recoveries: Vec<Recovery>,
+    /// Whether the client had a post-quantum cluster file when this run began.
+    was_post_quantum: bool,
     /// The titles in [`Options::receipts`].
     receipts: Vec<ProvenTitle>,
     /// The height of each receipt's root, or `None` if the auditor had passed it before this run.
@@ -140,6 +144,7 @@ pub struct Auditor {
 impl Auditor {
     /// Opens or creates the auditor's directory. `tell` receives progress.
     pub async fn open(client: Client, options: Options, tell: Box<dyn Fn(&str) + Sync>) -> anyhow::Result<Self> {
+        let was_post_quantum = client.anchor().is_post_quantum();
         let client = Arc::new(client);
         let (directory, store, genesis) = Directory::open(&options, &client, &*tell).await?;
         tell("loading the state");
@@ -152,6 +157,7 @@ impl Auditor {
             genesis,
             directory,
             recoveries: Vec::new(),
+            was_post_quantum,
             receipts: Vec::new(),
             receipt_heights: Vec::new(),
             cursor: served::Cursor::random(),
@@ -172,8 +178,7 @@ impl Auditor {
         self.follow_recoveries().await?.map_err(|error| Unreachable(error.into()))?;
         let Self { client, follower, .. } = self;
         for (file, receipt) in &self.options.receipts {
-            let root = ChainedHead::from_bytes(&receipt.head);
-            let root = root.filter(|root| root.verify(&client.anchor().heads, client.anchor().network));
+            let root = client.anchor().verify_root(&receipt.head);
             let root = root.with_context(|| format!("{file}: its state root is not signed by this cluster"))?;
             client.check_root(&root).with_context(|| format!("cannot use {file}"))?;
             follower.extend_chain(&root.chain);
@@ -293,6 +298,7 @@ impl Auditor {
             self.next_tick = Instant::now() + RETRY_INTERVAL;
             if let Some(proven) = self.client.configuration() {
                 self.follower.extend_chain(&proven.configuration().head_keys);
+                self.follower.extend_rosters(&proven.configuration().rosters, self.was_post_quantum);
             }
             self.follower.tick(self.sources.reachable())?;
         }
@@ -302,12 +308,17 @@ impl Auditor {
         }
         match self.sources.next(self.next_tick).await {
             Some((from, Reply::Page(page))) => {
-                for root in page.roots.into_iter().flatten() {
-                    if self.is_comparable(&root.head) {
-                        self.follower.offer(root);
+                let (page, mut attestations) = *page;
+                attestations.resize(page.roots.len(), None);
+                for (root, attestations) in page.roots.into_iter().zip(attestations) {
+                    if let Some(root) = root.filter(|root| self.is_comparable(&root.head))
+                        && !self.follower.has_attestations(&root)
+                        && self.is_attested(&root, attestations.as_ref())
+                    {
+                        self.follower.offer(root, attestations);
                     }
                 }
-                if !self.is_before_recovery() {
+                if !self.is_before_recovery() && !self.is_before_migration() {
                     self.follower.receive(from, PeerMessage::Blocks(page.blocks))?;
                 }
             }
@@ -358,7 +369,8 @@ impl Auditor {
                 continue;
             }
             let is_pruned = stalled >= AUDIT_PRUNED_PATIENCE && self.sources.have_pruned(self.follower.top());
-            let needs_checkpoint = is_pruned || stalled >= patience || self.is_before_recovery();
+            let needs_checkpoint =
+                is_pruned || stalled >= patience || self.is_before_recovery() || self.is_before_migration();
             if needs_checkpoint && self.follower.begin_sync(self.sources.reachable())? {
                 progressed = Instant::now();
             } else if stalled >= patience {
@@ -371,6 +383,18 @@ impl Auditor {
             }
         }
         Ok(None)
+    }
+
+    /// Whether the state is from before a migration that preceded this run. Anybody could have signed the blocks after it.
+    fn is_before_migration(&self) -> bool {
+        self.was_post_quantum && self.follower.machine().configuration().rosters.is_empty()
+    }
+
+    fn is_attested(&self, root: &SignedHead, attestations: Option<&Attestations>) -> bool {
+        let attests = |proven: Arc<ProvenConfiguration>| {
+            attestations.is_some_and(|it| proven.configuration().rosters.attest(&root.head, it))
+        };
+        !self.client.anchor().is_post_quantum() || self.client.configuration().is_some_and(attests)
     }
 
     fn chained(&self, root: SignedHead) -> ChainedHead {

@@ -14,18 +14,22 @@ use crate::limits::{
 };
 use crate::node::api::audit_log::LogPage;
 use torrens_client::Client;
-use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::decode_with;
 use torrens_driver::internal::is_probe;
 use torrens_state::message::{PeerMessage, StatePart};
+use torrens_state::rosters::Attestations;
+
+/// With the attestations of its roots, if the cluster is post-quantum.
+type Page = Box<(LogPage, Vec<Option<Attestations>>)>;
 
 pub(super) enum Reply {
-    Page(Box<LogPage>),
+    Page(Page),
     Message(PeerMessage),
 }
 
 enum Finished {
-    Poll(Instant, Result<Box<LogPage>, String>),
+    Poll(Instant, Result<Page, String>),
     Request(Option<PeerMessage>),
 }
 
@@ -118,7 +122,7 @@ impl Sources {
                 Some((peer, Reply::Message(message?)))
             }
             Finished::Poll(began, result) => {
-                let extent = result.as_ref().map(|page| Extent { first_round: page.first_round, next: page.next });
+                let extent = result.as_ref().map(|page| Extent { first_round: page.0.first_round, next: page.0.next });
                 let previous = source.extent().and_then(|extent| extent.next);
                 let advances = extent.is_ok_and(|extent| extent.next > previous);
                 source.not_before = (!advances).then(|| Instant::now() + AUDIT_POLL);
@@ -188,10 +192,12 @@ pub(super) async fn request(
     }
 }
 
-async fn page(client: &Client, peer: ReplicaId, above: u64) -> Result<Box<LogPage>, String> {
-    let body = request(client, peer, &format!("/v1/log?above={above}"), None).await?;
-    let page = codec::decode::<LogPage>(&body, MAX_LOG_PAGE).ok().filter(|it| it.blocks.len() <= MAX_ANSWERED_BLOCKS);
-    page.map(Box::new).ok_or_else(|| "malformed response".into())
+async fn page(client: &Client, peer: ReplicaId, above: u64) -> Result<Page, String> {
+    let body = request(client, peer, &client.cluster().proof_path(&format!("/v1/log?above={above}")), None).await?;
+    let page =
+        decode_with::<LogPage, _>(&body, MAX_LOG_PAGE).ok().filter(|it| it.0.blocks.len() <= MAX_ANSWERED_BLOCKS);
+    let (page, attestations) = page.ok_or("malformed response")?;
+    Ok(Box::new((page, attestations.unwrap_or_default())))
 }
 
 pub(super) async fn state(client: &Client, peer: ReplicaId, height: u64, part: StatePart) -> Result<Bytes, String> {

@@ -4,7 +4,7 @@
 //! ```toml
 //! rules = 8                    # version of the rules that it begins with
 //! created = 1800000000         # seconds since 1970: when the network's time begins
-//! registry = "ed25519:BASE64"  # owner of the titles that the zones bring
+//! registry = "ed25519:BASE64"  # owner of the titles that the zones bring; a post-quantum key is followed by its halves
 //! authority-dealer = 0         # the member that deals RSA keys for the CA, or none: 254 for P-384 (from version 20), 255 for P-256
 //! structure = "threshold = { n = 4, f = 1 }"  # as structure.toml
 //! policy = ""                  # as policy.toml
@@ -17,6 +17,7 @@
 //! records = "…"                # a master file without includes
 //! ```
 
+pub(crate) mod registry;
 mod returning;
 pub(crate) mod succession;
 #[doc(hidden)]
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 use zeroize::Zeroizing;
 
+use self::registry::RegistryKey;
 use super::policy::AssignError;
 use super::{ConfigError, policy, structure};
 use crate::limits::MAX_PLAN;
@@ -37,7 +39,6 @@ use torrens_ceremony::{Card, Plan, addresses};
 use torrens_client::files::file;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::digest::fingerprint;
-use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::text::{self, layout};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
@@ -125,13 +126,8 @@ impl Written {
         let policies = policy::parse_located(&self.policy)
             .map_err(|(line, cause)| Part::Policy.invalid(line, format!("policy: {cause}")))?;
         let committee = parse_structure(&self.structure)?;
-        let registry = PublicKey::parse(&self.registry)
-            .ok_or_else(|| Part::Registry.invalid(None, "registry: invalid public key"))?;
-        // Invitations need the key's Ed25519 half, which only a proposal records.
-        if registry.is_post_quantum() {
-            let cause = "registry: found with an Ed25519 key, and then run `torrens proposal new registry-key`";
-            return Err(Part::Registry.invalid(None, cause));
-        }
+        let registry = RegistryKey::parse(&self.registry, self.rules);
+        let registry = registry.map_err(|cause| Part::Registry.invalid(None, cause))?;
         let mut zones = policies.assign(zones).map_err(|error| match &error {
             AssignError::NoSuchZone(zone) => Part::Policy.invalid(policy::line_of_zone(&self.policy, zone), &error),
             AssignError::TitleTooLarge { .. } => Part::Whole.invalid(None, &error),
@@ -163,6 +159,7 @@ impl Written {
             let cause = format!("post-quantum owner keys need protocol version {WITH_POST_QUANTUM_KEYS}");
             return Err(Part::Whole.invalid(None, cause));
         }
+        let registry = registry.mark(&mut zones).map_err(|cause| Part::Registry.invalid(None, cause))?;
         let plan = Plan {
             digest: Plan::digest_of(text),
             rules: self.rules,

@@ -17,6 +17,7 @@ use data_encoding::BASE64URL_NOPAD;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::{Deserialize, Serialize};
 
+use super::Attested;
 use super::problem::{Absent, Problem};
 use super::rates::Budget;
 use super::reads::paid_by_length;
@@ -217,30 +218,34 @@ async fn history<B: Backend>(
 async fn operation_receipt<B: Backend>(
     state: State<Shared<B>>,
     source: Extension<Source>,
+    attested: Attested,
     Path(digest): Path<String>,
 ) -> Result<Response, Problem> {
-    receipt(state, source, 1, Subject::Operation(parse_digest(&digest)?)).await
+    receipt(state, source, attested, 1, Subject::Operation(parse_digest(&digest)?)).await
 }
 
 async fn title_receipt<B: Backend>(
     state: State<Shared<B>>,
     source: Extension<Source>,
+    attested: Attested,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
-    receipt(state, source, 1, Subject::Title(parse_name(&name)?)).await
+    receipt(state, source, attested, 1, Subject::Title(parse_name(&name)?)).await
 }
 
 async fn history_receipt<B: Backend>(
     state: State<Shared<B>>,
     source: Extension<Source>,
+    attested: Attested,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
-    receipt(state, source, limits::COST_OF_HISTORY_RECEIPT, Subject::History(parse_name(&name)?)).await
+    receipt(state, source, attested, limits::COST_OF_HISTORY_RECEIPT, Subject::History(parse_name(&name)?)).await
 }
 
 async fn records_receipt<B: Backend>(
     State(shared): State<Shared<B>>,
     Extension(Source(client)): Extension<Source>,
+    Attested(is_attested): Attested,
     Path(title): Path<String>,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
 ) -> Result<Response, Problem> {
@@ -255,18 +260,26 @@ async fn records_receipt<B: Backend>(
         return Err(Problem::bad_request("bad-query", detail));
     }
     shared.rates.admit(client, 1 + names.len() as u32 / 3, Budget::Submissions)?;
-    receipt_response(shared.backend.records_receipt(client, title, names.into_iter().collect()).await)
+    let names = names.into_iter().collect();
+    receipt_response(match is_attested {
+        true => shared.backend.attested_receipt(client, Subject::Title(title), names).await,
+        false => shared.backend.records_receipt(client, title, names).await,
+    })
 }
 
 /// `cost`: in submissions.
 async fn receipt<B: Backend>(
     State(shared): State<Shared<B>>,
     Extension(Source(client)): Extension<Source>,
+    Attested(is_attested): Attested,
     cost: u32,
     subject: Subject,
 ) -> Result<Response, Problem> {
     shared.rates.admit(client, cost, Budget::Submissions)?;
-    receipt_response(shared.backend.receipt(client, subject).await)
+    receipt_response(match is_attested {
+        true => shared.backend.attested_receipt(client, subject, Vec::new()).await,
+        false => shared.backend.receipt(client, subject).await,
+    })
 }
 
 fn receipt_response(receipt: Result<String, NoReceipt>) -> Result<Response, Problem> {

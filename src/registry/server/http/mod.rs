@@ -85,6 +85,7 @@ pub(crate) use rates::Budget;
 pub use rates::Rates;
 pub use readers::Readers;
 pub(crate) use reads::{Surcharge, paid_by_length, state_routes};
+pub(crate) use serve::{Attested, Prover};
 pub(crate) use serve::{Destination, Dispatch, Source, serve_on};
 pub use serve::{Entry, Tls, serve};
 pub use starting::while_starting;
@@ -171,6 +172,18 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         _client: IpAddr,
         _title: Name,
+        _names: Vec<Name>,
+    ) -> impl Future<Output = Result<String, NoReceipt>> + Send {
+        async { Err(NoReceipt::NotSigned) }
+    }
+
+    /// Unstable: like [`Self::records_receipt`], or [`Self::receipt`] without `names`, under an attested state root if the
+    /// cluster is post-quantum.
+    #[doc(hidden)]
+    fn attested_receipt(
+        &self,
+        _client: IpAddr,
+        _subject: Subject,
         _names: Vec<Name>,
     ) -> impl Future<Output = Result<String, NoReceipt>> + Send {
         async { Err(NoReceipt::NotSigned) }

@@ -13,18 +13,22 @@
 //! between: a TLS connection begins with byte 22 (RFC 8446 §5.1), no HTTP request does. Browsers and ACME clients do
 //! not take raw keys: if the operator has a certificate for the replica's host name, they are shown that one ([`Tls`]).
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, Request};
 use axum::response::Response;
+use data_encoding::BASE64;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -40,9 +44,13 @@ use tower_service::Service;
 
 use super::Rates;
 use crate::limits;
+use torrens_client::internal::post_quantum;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::MemberSecret;
 use torrens_core::throttle::Limit;
 use torrens_dns::connections::{Activity, Places, serve_counted};
 use torrens_dns::net::TcpListeners;
+use torrens_link::internal::link_proof::{self, Role};
 use torrens_zone::access::Subnet;
 
 const PLACES: Places = Places {
@@ -76,6 +84,26 @@ impl Tls {
 /// Whether a request came by HTTPS: in its extensions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Encrypted(pub bool);
+
+/// Answers a request for a [link proof](link_proof).
+#[derive(Clone)]
+pub(crate) struct Prover {
+    pub network: Digest,
+    pub secret: Arc<MemberSecret>,
+}
+
+/// Whether a request asks for attested state roots.
+#[derive(Clone, Copy)]
+pub(crate) struct Attested(pub bool);
+
+impl<S: Sync> FromRequestParts<S> for Attested {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        let mut parameters = parts.uri.query().unwrap_or_default().split('&');
+        Ok(Self(parameters.any(|parameter| parameter.split('=').next() == Some(post_quantum::QUERY))))
+    }
+}
 
 /// Where a request came from: in its extensions.
 #[derive(Clone, Copy, Debug)]
@@ -135,14 +163,21 @@ impl Dispatch for Router {
 
 /// Serves `router` until dropped; requests that still wait end with it, and clients ask another replica.
 pub async fn serve(listener: TcpListener, router: Router, tls: Tls, entry: Entry) {
-    serve_on(listener.into(), router, tls, entry).await;
+    serve_on(listener.into(), router, tls, entry, None).await;
 }
 
 /// Like [`serve`], on several addresses that share the limits.
-pub(crate) async fn serve_on(listeners: TcpListeners, front: impl Dispatch, tls: Tls, entry: Entry) {
+pub(crate) async fn serve_on(
+    listeners: TcpListeners,
+    front: impl Dispatch,
+    tls: Tls,
+    entry: Entry,
+    prover: Option<Prover>,
+) {
     let (front, entry) = (Arc::new(front), Arc::new(entry));
     serve_counted(Limit::HttpConnections, PLACES, listeners, |stream, client, activity| {
         let (front, tls, entry) = (Arc::clone(&front), tls.clone(), Arc::clone(&entry));
+        let prover = prover.clone();
         async move {
             let within = Duration::from_secs(limits::HTTP_HEAD_TIMEOUT_S);
             let mut first = [0];
@@ -150,13 +185,18 @@ pub(crate) async fn serve_on(listeners: TcpListeners, front: impl Dispatch, tls:
             if first[0] == TLS_HANDSHAKE {
                 if entry.handshakes.take(client, 1).is_ok() {
                     match timeout(within, tls.accept(stream)).await {
-                        Ok(Ok(stream)) => exchange(stream, (client, Encrypted(true)), &activity, &entry, &*front).await,
+                        Ok(Ok(stream)) => {
+                            let challenge = prover.and_then(|Prover { network, secret }| {
+                                Some((link_proof::message(stream.get_ref().1, &network, Role::Api)?, secret))
+                            });
+                            exchange(stream, (client, Encrypted(true)), challenge, &activity, &entry, &*front).await;
+                        }
                         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake with an API client failed"),
                         Err(_) => {}
                     }
                 }
             } else {
-                exchange(stream, (client, Encrypted(false)), &activity, &entry, &*front).await;
+                exchange(stream, (client, Encrypted(false)), None, &activity, &entry, &*front).await;
             }
         }
     })
@@ -167,6 +207,7 @@ pub(crate) async fn serve_on(listeners: TcpListeners, front: impl Dispatch, tls:
 async fn exchange<S>(
     stream: S,
     (peer, encrypted): (IpAddr, Encrypted),
+    challenge: Option<(Digest, Arc<MemberSecret>)>,
     activity: &Arc<Activity>,
     entry: &Entry,
     front: &dyn Dispatch,
@@ -174,22 +215,31 @@ async fn exchange<S>(
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let io = TokioIo::new(Impatient::new(stream));
+    // The limit on handshakes also limits these signatures, because a connection gets only one.
+    let challenge = Mutex::new(challenge);
     let service = service_fn(|request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         activity.now();
         let source = Source::of(peer, request.headers(), &entry.proxies);
         request.extensions_mut().insert(source);
         request.extensions_mut().insert(encrypted);
+        let take = || challenge.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let proof = request.headers().get(link_proof::HEADER).and_then(|_| take());
         let routed = match front.dispatch(&request, source.0) {
             // A router is always ready.
             Destination::Router(router) => Ok(router.clone().call(request)),
             Destination::Response(response) => Err(response),
         };
         async move {
-            match routed {
-                Ok(response) => response.await,
-                Err(response) => Ok(response),
+            let mut response = match routed {
+                Ok(response) => response.await?,
+                Err(response) => response,
+            };
+            if let Some((message, secret)) = proof {
+                let value = BASE64.encode(&secret.countersign(&message).0).try_into().expect("base64 is a valid value");
+                response.headers_mut().insert(link_proof::HEADER, value);
             }
+            Ok::<_, Infallible>(response)
         }
     });
     let served = hyper::server::conn::http1::Builder::new()

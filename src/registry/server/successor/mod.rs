@@ -1,5 +1,6 @@
 //! Offline work on the directory of a replica whose cluster is being succeeded.
 
+pub(crate) mod attestation;
 pub mod introduction;
 mod state;
 pub(crate) mod survivors;

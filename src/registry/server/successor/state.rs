@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow, bail};
 use tempfile::TempDir;
 
+use super::attestation;
 use crate::config::ReplicaConfig;
 use crate::config::row_file::{History, Stored};
 use crate::config::streamed_inheritance::initial_state;
@@ -45,7 +46,9 @@ pub fn export(home: &Path, root: Option<SignedHead>, tell: &dyn Fn(&str)) -> any
     let survivor = Survivor::open(home, tell)?;
     let (state, history) = survivor.state_at(root, tell)?;
     let left_out = survivor.progress.position.saturating_sub(state.root().head.position);
-    let (header, mut tables) = state.into_parts();
+    let (mut header, mut tables) = state.into_parts();
+    // Auditors export older roots too, whose attestations are gone. Only a successor's plan refuses such a state.
+    let _ = attestation::add(&mut header, &tables, std::slice::from_ref(&survivor), None);
     history.for_each(&mut |key, value| {
         tables.entry(Table::History).or_default().push((key.to_vec(), value.to_vec()));
         Ok(())
@@ -135,7 +138,13 @@ impl<'a> Survivor<'a> {
             digests.add(Table::History, key, value);
             Ok(())
         })?;
-        let header = StateHeader { genesis: genesis.clone(), root, cluster: self.cluster.clone(), blocks: Vec::new() };
+        let header = StateHeader {
+            genesis: genesis.clone(),
+            root,
+            cluster: self.cluster.clone(),
+            blocks: Vec::new(),
+            attested: None,
+        };
         Ok((SignedState::verify(header, tables, digests)?, history))
     }
 }

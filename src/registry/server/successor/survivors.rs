@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 
+use super::attestation;
 use super::state::{Survivor, data_directory};
 use super::unproven::{self, Unproven};
 use crate::config::state_file::StateFile;
 use crate::node::divergence::{Committees, History, is_marked_diverged};
+use torrens_client::head::ChainedHead;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::Table;
@@ -17,7 +19,6 @@ use torrens_machine::internal::{Replay, SplitState, stored_blocks};
 use torrens_machine::storage::signed_state::{Tables, root_to_text};
 use torrens_registry::directory::state::{ZONES_ROW, ZoneRegistry};
 use torrens_registry::governance::{CONFIGURATION_ROW, Configuration};
-use torrens_registry::protocol::head::SignedHead;
 use torrens_runtime::internal::catch_panic;
 use torrens_store::Read;
 use torrens_zone::name::Name;
@@ -30,13 +31,15 @@ pub struct Exported {
     pub unproven: Vec<Unproven>,
 }
 
-/// Exports exactly the state at `root`. Without one, exports the newest signed state and the blocks that continue it.
+/// Exports exactly the state at `encoded_root`, which may be attested. Without one, exports the newest signed state and the blocks that continue it.
 pub fn export_to(
     out: &Path,
     homes: &[PathBuf],
-    root: Option<SignedHead>,
+    encoded_root: Option<&[u8]>,
     tell: &dyn Fn(&str),
 ) -> anyhow::Result<Exported> {
+    let root = encoded_root.map(|root| ChainedHead::from_bytes(root).context("the state root is damaged"));
+    let root = root.transpose()?.map(|root| root.signed);
     let mut survivors = homes.iter().map(|home| Survivor::open(home, tell)).collect::<Result<Vec<_>, _>>()?;
     survivors.sort_by_key(|survivor| Reverse(survivor.newest_root.map(|root| root.head.height)));
     let (first, others) = survivors.split_first().context("no replica's directory was given")?;
@@ -49,6 +52,7 @@ pub fn export_to(
     let from_others = |error| others.iter().find_map(|other| other.state_at(root, tell).ok()).ok_or(error);
     let (state, history) = first.state_at(root, tell).or_else(from_others)?;
     let (mut header, tables) = state.into_parts();
+    attestation::add(&mut header, &tables, &survivors, encoded_root)?;
 
     let (mut position, mut unexecuted) = (header.root.head.position, Vec::new());
     let mut registry = registry_key(&tables);

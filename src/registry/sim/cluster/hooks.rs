@@ -7,6 +7,7 @@ use crate::adversary::dealers::Cheat;
 use crate::adversary::{AdversaryState, Behavior, RegistryTarget, Secrets};
 use crate::check::{Seats, Sight};
 use torrens_core::committee::ReplicaId;
+use torrens_core::internal::MemberSecret;
 use torrens_driver::{FoundingShares, Launch};
 use torrens_harness::verify::VerifyOnce;
 use torrens_harness::world::{LaunchError, Launched, Lifecycle, NodeId, Role, Simulator};
@@ -62,12 +63,14 @@ impl Simulator for Cluster {
             (None, Signer::new(peer_id, recovery.boot, Default::default(), None))
         };
         let memoized: Arc<dyn Verifier> = Arc::<VerifyOnce>::clone(&self.verifier);
+        let first_key = self.first_key(peer_id);
+        let member = Arc::new(MemberSecret::seeded(&first_key));
         let launched = Replica::launch(Launch {
             host: RegistryHost::default(),
             peer_id,
             recovery,
             tuning: Arc::clone(&self.tuning),
-            identity: self.first_key(peer_id),
+            identity: first_key.countersigned_by(member),
             founding,
             signer,
             head_interval_ms: self.plan.head_interval_ms,

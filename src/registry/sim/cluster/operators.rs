@@ -10,6 +10,7 @@ use crate::limits::TRANSITION_DEFAULT_S;
 use crate::outside_ca::Order;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::{ApprovalKey, MemberSecret};
 use torrens_harness::world::{EventLoop, Stop};
 use torrens_machine::admission;
 use torrens_machine::keygen::Secrets;
@@ -18,7 +19,7 @@ use torrens_registry::governance::authorities::{ActivateIssuer, IssuerChain, Iss
 use torrens_registry::governance::card::{Card, Facts, MemberKeys};
 use torrens_registry::governance::epochs::{CancelEpoch, EpochChange, Phase, rejoin_entry};
 use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
-use torrens_registry::governance::{Action, Change, Proposal, Status};
+use torrens_registry::governance::{Action, Change, Member, Proposal, Status};
 use torrens_store::Store;
 
 /// The time after which operators submit an action again.
@@ -47,6 +48,14 @@ pub fn rejoin(requests: &[RejoinRequest], shares_destroyed: bool) -> Change {
     Change::Rejoin(Rejoin { requests: requests.into(), shares_destroyed, within: TRANSITION_DEFAULT_S })
 }
 
+/// The online key of the kind that the cluster lists for `member`.
+fn approval_key(first_key: &SecretKey, member: &Member) -> ApprovalKey {
+    match member.approval_key.is_post_quantum() {
+        true => ApprovalKey::PostQuantum(Box::new(MemberSecret::seeded(first_key))),
+        false => ApprovalKey::online(first_key, false),
+    }
+}
+
 impl Cluster {
     /// Makes a newcomer's card.
     pub fn card(&mut self, arrival: Arrival) -> String {
@@ -57,7 +66,8 @@ impl Cluster {
             http: format!("new{number}.example:5304"),
             peers: format!("new{number}.example:5305"),
         };
-        let card = Card::new(facts, &keys).expect("valid facts");
+        let card = if self.configuration().rosters.is_empty() { Card::new } else { Card::post_quantum };
+        let card = card(facts, &keys).expect("valid facts");
         self.newcomers.push(Newcomer { identity: keys.identity, peer_id: None, strategy: None, arrival });
         card.to_string()
     }
@@ -75,7 +85,8 @@ impl Cluster {
         let proven = correct.filter_map(|node| node.proven.as_ref()).max_by_key(|it| it.revision);
         let Some(proven) = proven.filter(|it| !it.joining.is_empty()).cloned() else { return };
         for member in &proven.joining {
-            let newcomer = self.newcomers.iter_mut().find(|it| it.identity.public() == member.approval_key);
+            let newcomer =
+                self.newcomers.iter_mut().find(|it| approval_key(&it.identity, member).public() == member.approval_key);
             let Some(newcomer) = newcomer.filter(|it| it.peer_id.is_none()) else { continue };
             newcomer.peer_id = Some(member.peer_id);
             let (strategy, arrival) = (newcomer.strategy, newcomer.arrival);
@@ -98,8 +109,20 @@ impl Cluster {
     }
 
     fn sign(&self, seat: ReplicaId, action: Action) -> Arc<[u8]> {
-        let key = self.first_key(self.configuration().members[seat.index()].peer_id);
-        action.sign(&self.observed.network, seat, &key).to_bytes().into()
+        let key = self.approval_key(self.configuration().members[seat.index()].peer_id);
+        action.sign_with(&self.observed.network, seat, &key).to_bytes().into()
+    }
+
+    /// `None` if the member's share store lacks it.
+    pub fn block_key(&self, id: ReplicaId) -> Option<SecretKey> {
+        match self.configuration().peer(id)?.key_entry {
+            Some(entry) => self.node(id).shares.entries.get(&entry)?.block_key(),
+            None => Some(self.first_key(id)),
+        }
+    }
+
+    pub fn approval_key(&self, id: ReplicaId) -> ApprovalKey {
+        approval_key(&self.first_key(id), self.configuration().peer(id).expect("a member"))
     }
 
     /// Submits actions to all nodes until `is_done`.

@@ -5,6 +5,7 @@ use crate::delays::{MS, Micros};
 use crate::stream::Stream;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_harness::world::{Decisions, EventLoop, Lifecycle, NodeId, Role, Stop};
+use torrens_state::decision::Submission;
 
 /// How long the operators let faulty members hold them up, before they block those members' ports.
 const TOLERANCE: Micros = 5000 * MS;
@@ -45,9 +46,17 @@ impl Cluster {
     }
 
     fn run_procedure(&mut self, operator: ReplicaId, reached: &[ReplicaId]) {
-        if let Some(submission) = self.approve_recovery(operator, &self.first_key(operator), reached) {
-            self.submit_decision(&submission, reached);
-        }
+        let submission = match self.configuration().rosters.is_empty() {
+            true => self.approve_recovery(operator, &self.first_key(operator), reached),
+            false => self.authorize_recovery(operator, reached),
+        };
+        submission.iter().for_each(|submission| self.submit_decision(submission, reached));
+    }
+
+    fn authorize_recovery(&mut self, operator: ReplicaId, reached: &[ReplicaId]) -> Option<Submission> {
+        let submission = self.approve_recovery(operator, &self.block_key(operator)?, reached)?;
+        let (seat, report) = self.recovery_reports(&[operator]).pop_first()?;
+        Some(submission.authorize(seat, &report.offer.ok()?, &self.approval_key(operator)))
     }
 
     /// Returns whether `what` has happened. Otherwise the `faulty` members are now cut off, and the list is empty.

@@ -42,11 +42,20 @@ pub struct Features {
     /// Whether the nodes run the divergence monitor. Services on the engine have none.
     pub compares_histories: bool,
     pub slow_links: Option<SlowLinks>,
+    /// Whether the genesis has a roster. No seed draws this.
+    pub is_post_quantum: bool,
 }
 
 impl Default for Features {
     fn default() -> Self {
-        Self { version: NEWEST, upgrades: Vec::new(), workload: None, compares_histories: false, slow_links: None }
+        Self {
+            version: NEWEST,
+            upgrades: Vec::new(),
+            workload: None,
+            compares_histories: false,
+            slow_links: None,
+            is_post_quantum: false,
+        }
     }
 }
 
@@ -64,7 +73,7 @@ impl Features {
             }
         }
         let compares_histories = Stream::new(plan.seed, "monitors", 0).chance(1, 2);
-        Self { version, upgrades, workload, compares_histories, slow_links: SlowLinks::draw(plan) }
+        Self { version, upgrades, workload, compares_histories, slow_links: SlowLinks::draw(plan), ..Self::default() }
     }
 
     /// The operations that they add to a run. A recovery may also wait several seconds for consensus time.

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::keyring;
 use super::script::*;
@@ -16,13 +16,16 @@ use crate::run::run_scenario;
 use crate::scenario::Scenario;
 use crate::scenario::slow_links::minimum_bandwidth;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::{MemberSecret, PostQuantumKey};
 use torrens_driver::internal::awaited_peers;
 use torrens_harness::adversary::Behavior;
 use torrens_harness::world::{EventLoop, Lifecycle, Stop};
-use torrens_machine::fixture::p256_fixture;
+use torrens_machine::fixture::{Fixture, deal_p256, p256_fixture};
+use torrens_machine::machine::Machine;
 use torrens_machine::payload::Payload;
 use torrens_order::VerifiedBlock;
 use torrens_registry::governance::Change;
+use torrens_registry::signing::policy::Policy;
 use torrens_state::epochs::Phase;
 use torrens_state::message::PeerMessage;
 
@@ -44,7 +47,25 @@ enum Work {
 
 /// Four members with a P-256 CA that has issued a certificate.
 fn with_ca(plan: Plan) -> Result<Cluster, Stop> {
-    let mut cluster = Cluster::new(plan, Box::new(p256_fixture()), true);
+    founded_with_ca(p256_fixture(), plan)
+}
+
+/// [`p256_fixture`], with a roster.
+fn post_quantum_fixture() -> &'static Fixture {
+    static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
+        let mut fixture = deal_p256(&[(include_str!("../../../../zones/names.example.zone"), Policy::default())]);
+        let keys = fixture.genesis.committee.ids().map(|id| MemberSecret::of(&fixture.identity(id)).public()).collect();
+        let genesis = Arc::make_mut(&mut fixture.genesis);
+        genesis.registry = PostQuantumKey::from_secret(&[9; 32]).public();
+        genesis.set_member_keys(keys);
+        fixture.public = Arc::new(Machine::genesis(genesis).unwrap().0.order_public());
+        fixture
+    });
+    &FIXTURE
+}
+
+fn founded_with_ca(fixture: &'static Fixture, plan: Plan) -> Result<Cluster, Stop> {
+    let mut cluster = Cluster::new(plan, Box::new(fixture), true);
     cluster.add_owner(vec![Act::Register, Act::Certify]);
     cluster.settle()?;
     Ok(cluster)
@@ -95,8 +116,12 @@ impl Cluster {
 }
 
 fn completes(seed: u64, work: Work, adversary: &str) {
-    let cluster = with_ca(Plan { corrupt: [(FAULTY, strategy(adversary))].into(), ..calm(seed, 4) }).unwrap();
-    play(cluster, |cluster| {
+    completes_in(p256_fixture(), seed, work, adversary);
+}
+
+fn completes_in(fixture: &'static Fixture, seed: u64, work: Work, adversary: &str) {
+    let plan = Plan { corrupt: [(FAULTY, strategy(adversary))].into(), ..calm(seed, 4) };
+    play(founded_with_ca(fixture, plan).unwrap(), |cluster| {
         cluster.patience = 4 * crate::scenario::EPOCH_PATIENCE;
         if work == Work::Crl {
             // The first CRL is at most as old as the run, so its renewal is due after the head start.
@@ -152,6 +177,14 @@ fn signing_continues_while_a_faulty_member_outruns_a_slow_one() {
 fn signing_continues_under_further_schedules() {
     for seed in 2..8 {
         STALLS.into_iter().for_each(|(work, adversary)| completes(seed, work, adversary));
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn signing_continues_in_a_post_quantum_cluster() {
+    for seed in 1..3 {
+        STALLS.into_iter().for_each(|(work, adversary)| completes_in(post_quantum_fixture(), seed, work, adversary));
     }
 }
 

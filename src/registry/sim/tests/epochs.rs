@@ -1,5 +1,6 @@
 //! One script for each way in which epoch changes are known to fail. Every script ends with [`Cluster::finish`].
 
+mod post_quantum;
 mod restores;
 
 use std::collections::BTreeSet;
@@ -19,6 +20,7 @@ use crate::plan::Plan;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ecdsa;
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::MemberSecret;
 use torrens_driver::heads::ThresholdKey;
 use torrens_harness::world::{EventLoop, Fuse, Lifecycle, Stop};
 use torrens_machine::fixture::{Fixture, p256_fixture};
@@ -47,7 +49,9 @@ impl Founders for &'static Fixture {
 
     fn secrets(&self, id: ReplicaId) -> Secrets {
         let heads = Box::new(ThresholdKey { public: self.genesis.heads.clone(), secret: self.head_secret(id) });
-        Secrets { identity: Fixture::identity(self, id), coin: self.coin(id), sealing: self.sealing(id), heads }
+        let identity = Fixture::identity(self, id);
+        let member = Arc::new(MemberSecret::seeded(&identity));
+        Secrets { identity: identity.countersigned_by(member), coin: self.coin(id), sealing: self.sealing(id), heads }
     }
 
     fn signer(&self, id: ReplicaId, boot: u64) -> Signer {

@@ -15,28 +15,27 @@ use crate::cli::operators::network::{
     MachineArgs, UNLOCKED, https, now, read_embedded, read_structure, read_zone, warn_if_in_memory, wrong,
 };
 use crate::cli::support::ca_algorithm::{self, CaAlgorithm};
-use crate::cli::support::cluster::public_key;
 use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::post_quantum;
 use torrens_ceremony::{Card, Plan};
 use torrens_client::{Cluster, keyfile};
 use torrens_core::committee::{Committee, ReplicaId};
-use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_registry::directory::rules;
 use torrens_server::config::zone::Source;
 use torrens_server::config::{file, plan, policy};
 use torrens_server::internal::checks::{self, Evidence};
 use torrens_server::internal::setup::Answers;
-use torrens_server::internal::{Inviter, Roster, with_safe_defaults};
+use torrens_server::internal::{Inviter, RegistryKey, Roster, with_safe_defaults};
 use torrens_server::node::join::has_joined;
 use torrens_zone::master::ZoneFile;
 
 const REGISTRY_KEY: &str = "plan.registry.key";
 
-/// The plan would refuse a post-quantum key, but only after all members have joined.
-fn founding_registry_key(text: &str) -> Result<PublicKey, String> {
-    let remedy =
-        "found with an Ed25519 key, and then run `torrens proposal new registry-key` with this post-quantum one";
-    public_key(text).and_then(|key| if key.is_post_quantum() { Err(remedy.into()) } else { Ok(key) })
+/// The plan would refuse an incomplete key, but only after all members have joined.
+fn founding_registry_key(text: &str) -> Result<RegistryKey, String> {
+    let registry = post_quantum::registry_key(text)?;
+    registry.half()?;
+    Ok(registry)
 }
 
 #[derive(Debug, clap::Args)]
@@ -73,10 +72,10 @@ pub struct Args {
     /// File that defines which members may fail together; invitation N is for seat N [default: any f of 3f + 1]
     #[arg(long, value_name = "FILE")]
     structure: Option<PathBuf>,
-    /// Public key that will own the names in the zone files [default: plan.registry.key beside your root share, created
-    /// if it is missing]
+    /// Public key that will own the names in the zone files, or the file of a post-quantum key [default: plan.registry.key
+    /// beside your root share, created if it is missing]
     #[arg(long, value_name = "KEY", value_parser = founding_registry_key)]
-    registry: Option<PublicKey>,
+    registry: Option<RegistryKey>,
     /// Encrypt plan.registry.key with the passphrase of your root share [default: ask; without a terminal, do not]
     #[arg(long, conflicts_with = "registry")]
     lock_registry_key: bool,
@@ -122,10 +121,10 @@ impl Args {
             progress("This member has already accepted the cluster's keys, so the plan can no longer change.");
             return founder.generate_keys(plan).await?.finish().await;
         }
-        let registry = self.registry.map_or_else(|| self.registry_key(&founder), Ok)?;
+        let registry = self.registry.clone().map_or_else(|| self.registry_key(&founder), Ok)?;
         let inviter = self.invite(&founder, draft.members)?;
         let roster = inviter.wait_for(|roster| roster.vacancies() == 0).await;
-        let (plan, text) = draft.store(&plan_file(dir), &roster.cards(), registry)?;
+        let (plan, text) = draft.store(&plan_file(dir), &roster.cards(), &registry)?;
         inviter.offer(text);
         let warnings: String = roster.seats().filter_map(|(number, seat)| seat.theft_warning(number)).collect();
         if let Some(refusal) = review::refusal(&plan, dir, &self.setup, &warnings)? {
@@ -192,7 +191,7 @@ impl Args {
         let draft = Draft { zones, members, structure, dealer, policy: self.policy(offered)? };
         let cards = (1..=members).map(|number| placeholder_card(&format!("Member {number}"), number));
         let cards = cards.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
-        let (trial, _) = draft.build(&cards, cards[0].identity, now().seconds())?;
+        let (trial, _) = draft.build(&cards, &cards[0].identity.into(), now().seconds())?;
         warnings
             .extend(trial.zones.iter().zip(signed).filter_map(|((zone, _), signed)| algorithm_warning(zone, signed)));
         warnings.extend(policy::duration_warnings(&draft.policy));
@@ -215,21 +214,21 @@ impl Args {
     }
 
     /// Loads or creates the registry key on the storage of the root share, and records that as its first check.
-    fn registry_key(&self, founder: &Founder<'_>) -> Result<PublicKey, Failure> {
+    fn registry_key(&self, founder: &Founder<'_>) -> Result<RegistryKey, Failure> {
         let path = founder.root_share.with_file_name(REGISTRY_KEY);
         let passphrase = || founder.identity.passphrase.clone().ok_or_else(|| UNLOCKED.to_owned());
         if !path.exists() {
-            let key = SecretKey::generate(&mut OsRng);
+            let key = self.machine.post_quantum.registry_key();
             if self.lock_registry_key || can_ask() && passphrase().is_ok() && ask_to_lock()? {
                 locked_key::create(&path, &key, &passphrase().map_err(failure)?).map_err(failure)?;
             } else {
-                keyfile::create(&path, &key)?;
+                keyfile::create_any(&path, &key)?;
             }
         } else if self.lock_registry_key && !locked_key::is_locked(&path) {
-            locked_key::LABELS.lock(&path, &passphrase().map_err(failure)?, &mut OsRng).map_err(failure)?;
+            locked_key::labels(&path).lock(&path, &passphrase().map_err(failure)?, &mut OsRng).map_err(failure)?;
         }
-        let key = locked_key::prove(&path, &passphrase).map_err(failure)?;
-        checks::record_new(&self.machine.dir, &Evidence::RegistryKey(key)).map_err(failure)?;
+        let key = RegistryKey::from(&locked_key::load(&path, &passphrase).map_err(failure)?);
+        checks::record_new(&self.machine.dir, &Evidence::RegistryKey(key.key)).map_err(failure)?;
         warn_if_in_memory(&path);
         let which = if locked_key::is_locked(&path) { "your" } else { "no" };
         let path = path.display();
@@ -256,7 +255,7 @@ struct Draft {
 }
 
 impl Draft {
-    fn build(&self, cards: &[Card], registry: PublicKey, created: u64) -> Result<(Plan, String), Failure> {
+    fn build(&self, cards: &[Card], registry: &RegistryKey, created: u64) -> Result<(Plan, String), Failure> {
         let written = plan::Written {
             rules: rules::NEWEST,
             created,
@@ -271,7 +270,7 @@ impl Draft {
     }
 
     /// Writes the plan to `path`. If only its time would change, the stored plan and its fingerprint stay.
-    fn store(&self, path: &Path, cards: &[Card], registry: PublicKey) -> Result<(Plan, String), Failure> {
+    fn store(&self, path: &Path, cards: &[Card], registry: &RegistryKey) -> Result<(Plan, String), Failure> {
         if let Ok(stored) = plan::read(path) {
             let (plan, text) = self.build(cards, registry, stored.created.seconds())?;
             if plan.digest == stored.digest {

@@ -14,8 +14,8 @@ use super::questions::{ask, ask_once};
 use super::{SetupArgs, failure, progress};
 use crate::cli::operators::delegation::new_zone::is_declared;
 use crate::cli::operators::network::{
-    EARLIER_CLIENTS, MachineArgs, UNLOCKED, check_creation_time, check_root_share, move_root_share, root_share_file,
-    wrong,
+    MachineArgs, UNLOCKED, check_creation_time, check_root_share, move_root_share, published_fingerprint,
+    root_share_file, wrong,
 };
 use crate::cli::operators::setup::{key_copy, service};
 use crate::cli::support::output::{Failure, Report};
@@ -26,7 +26,7 @@ use torrens_server::config::root_share::ShareFile;
 use torrens_server::config::{plan, root_share};
 use torrens_server::internal::checks::{self, Evidence};
 use torrens_server::internal::setup::Answers;
-use torrens_server::internal::{Progress, ceremony_progress};
+use torrens_server::internal::{Progress, ceremony_progress, trusted_file};
 use torrens_server::node::ceremony::{cluster_file, zone_file_stem};
 use torrens_server::node::join::{Join, clean_up};
 use torrens_server::node::passphrase;
@@ -175,8 +175,10 @@ impl<'a> Installation<'a> {
         let first = &cluster.replicas[0];
         let port = first.api.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or_default();
         let url = shell_word(&format!("http://{}", SocketAddr::new(first.dns.ip(), port)));
-        let fingerprint = cluster.full_fingerprint();
-        let command = |fingerprint: String| format!("torrens trust add {url} --fingerprint \"{fingerprint}\"");
+        let (fingerprint, earlier_clients) = published_fingerprint(dir, &cluster)?;
+        // Earlier clients can run the command in the JSON report, unless it would weaken a post-quantum cluster's.
+        let short = if trusted_file(dir) == file { cluster.fingerprint() } else { fingerprint.clone() };
+        let command = |fingerprint: &str| format!("torrens trust add {url} --fingerprint \"{fingerprint}\"");
         let is_public =
             plan::read(&plan_file(dir)).is_ok_and(|plan| plan.zones.iter().any(|(zone, _)| is_declared(zone)));
         let parents = match is_public {
@@ -191,15 +193,15 @@ impl<'a> Installation<'a> {
         let text = format!(
             "The cluster is founded.\n{summary}\n\
              {parents}\n\
-             Each member publishes this line for name owners:\n{}\n{EARLIER_CLIENTS}\n\n\
+             Each member publishes this line for name owners:\n{}\n{earlier_clients}\n\n\
              Trust anchors for resolvers and TLS clients are in {}.\n",
-            command(fingerprint.marked()),
+            command(&fingerprint),
             trust.display()
         );
         let json = json!({
             "result": "joined", "cluster": file.display().to_string(), "ds": records.lines().collect::<Vec<_>>(),
-            "fingerprint": fingerprint.short(), "full_fingerprint": fingerprint.marked(),
-            "trust_command": command(fingerprint.short()), "service": self.setup.service.is_some(),
+            "fingerprint": cluster.fingerprint(), "full_fingerprint": fingerprint,
+            "trust_command": command(&short), "service": self.setup.service.is_some(),
         });
         Ok(Report::accepted(text, json))
     }

@@ -31,6 +31,8 @@ const HOST_QUESTION: &str = "Public host name or IP address of this machine";
 /// Keeps other setup commands out of the directory until it is dropped.
 pub(super) struct Home<'a> {
     machine: &'a MachineArgs,
+    /// Whether the card gets a post-quantum key.
+    pub is_post_quantum: bool,
     _lock: File,
 }
 
@@ -62,7 +64,7 @@ impl<'a> Home<'a> {
         if flock(&lock, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
             return Err(wrong(format!("another command is already setting up {}", dir.display())));
         }
-        Ok(Self { machine, _lock: lock })
+        Ok(Self { machine, is_post_quantum: machine.post_quantum.is_on(), _lock: lock })
     }
 
     pub fn has_keys(&self) -> bool {
@@ -158,7 +160,8 @@ impl<'a> Home<'a> {
     }
 
     fn card(&self, Location { facts, listen, .. }: &Location, keys: &MemberKeys) -> Result<Card, Failure> {
-        let card = Card::new(facts.clone(), keys).map_err(wrong)?;
+        let card =
+            if self.is_post_quantum { Card::post_quantum } else { Card::new }(facts.clone(), keys).map_err(wrong)?;
         self.remember(host_of(facts), facts.dns.ip(), listen)?;
         Ok(card)
     }

@@ -14,7 +14,9 @@ use crate::cli::operators::setup::{backups, pin};
 use crate::cli::operators::systemd::run;
 use crate::cli::support::output::Failure;
 use crate::cli::support::packaged::{DIR, KEYS};
+use torrens_client::internal::post_quantum;
 use torrens_client::shell::shell_word;
+use torrens_core::internal::ApprovalKey;
 use torrens_server::internal::checks::{self, Evidence, Item};
 use torrens_server::internal::setup::Answers;
 
@@ -111,7 +113,8 @@ impl<'a> Machine<'a> {
         let dir = &self.args.dir;
         let secrets = SecretsArgs { keys: None, passphrase_file: self.args.passphrase_file.clone() }.load(dir)?;
         if !checks::is_proved(dir, Item::ApprovalKey) {
-            let evidence = Evidence::ApprovalKey { key: secrets.identity.public(), note: None };
+            let key = ApprovalKey::online(&secrets.identity, dir.join(post_quantum::FILE).exists());
+            let evidence = Evidence::ApprovalKey { key: key.public(), note: None };
             checks::record_new(dir, &evidence).map_err(failure)?;
         }
         copy.write(dir, &secrets, None).map_err(failure)?.map_or(Ok(()), |objection| Err(failure(objection)))

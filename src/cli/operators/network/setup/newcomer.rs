@@ -36,7 +36,8 @@ pub(in crate::cli::operators::network) async fn run(
     let (cluster, text) = source.read(Some(&fingerprint)).await?;
     check_clock(&cluster, &source).await?;
 
-    let (dir, home) = (&machine.dir, Home::open(machine)?);
+    let (dir, mut home) = (&machine.dir, Home::open(machine)?);
+    home.is_post_quantum = cluster.is_post_quantum();
     // The genesis is the first file that an admitted member writes.
     let is_admitted = dir.join(GENESIS_FILE).exists();
     let location = (!is_admitted).then(|| home.check_has_no_replica().and_then(|()| home.locate(args))).transpose()?;

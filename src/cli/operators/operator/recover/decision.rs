@@ -18,7 +18,10 @@ use torrens_client::internal::{Condition, Outage};
 use torrens_client::{Client, keyfile, local_time};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::ApprovalKey;
+use torrens_server::config::SecretBundle;
 use torrens_server::internal::recovery::{Examination, Procedure};
+use torrens_server::node::membership;
 
 /// By seat.
 pub(super) type Reports = BTreeMap<ReplicaId, decision::Report>;
@@ -51,8 +54,31 @@ impl ForcedRecovery<'_> {
             }
     }
 
-    /// `identity` is the approval key unless the operator names another.
-    pub async fn run(&self, identity: SecretKey) -> Result<Report, Failure> {
+    /// The key for the approval that clients verify. For a post-quantum approval key, which then follows, that is the
+    /// block key.
+    fn keys(&self, secrets: SecretBundle, offer: &Terms) -> Result<(SecretKey, Option<ApprovalKey>), Failure> {
+        let named = self.args.approval_key.as_deref().map(keyfile::load_any).transpose()?.map(ApprovalKey::from);
+        let is_post_quantum = self.client.cluster().is_post_quantum();
+        let keys = match named.unwrap_or_else(|| ApprovalKey::online(&secrets.identity, is_post_quantum)) {
+            ApprovalKey::Ed25519(key) => (*key, None),
+            key => (membership::block_key(&self.args.dir, &secrets).map_err(usage)?, Some(key)),
+        };
+        let own = offer.members.get(self.found.facts.seat.index());
+        // In epoch 0, the block key that stands in for a post-quantum key is also the former online key.
+        let listed =
+            self.client.configuration().and_then(|it| it.configuration().member(self.found.facts.seat).cloned());
+        let is_stand_in = keys.1.is_none()
+            && listed.is_some_and(|it| it.approval_key.is_post_quantum() && it.block_key == keys.0.public());
+        let mut candidates = own.map_or(&[][..], |own| &own.approval_keys).iter().skip(usize::from(is_stand_in));
+        if !candidates.any(|key| *key == keys.0.public()) {
+            return Err(usage(
+                "this is not the member's approval key in the kept state: pass that with --approval-key FILE",
+            ));
+        }
+        Ok(keys)
+    }
+
+    pub async fn run(&self, secrets: SecretBundle) -> Result<Report, Failure> {
         let (reports, facts) = (self.converge().await, &self.found.facts);
         let mut explanation = Explanation::of_decision(self.found, &reports);
         let (step, offer) = match self.next_step(&reports, &self.client.survey().await) {
@@ -72,12 +98,7 @@ impl ForcedRecovery<'_> {
             report.text += "\nNothing was signed. To sign, confirm at a terminal, or pass --yes.\n";
             return Ok(report);
         }
-        let key = self.args.approval_key.as_deref().map(keyfile::load).transpose()?.unwrap_or(identity);
-        if !offer.members.get(facts.seat.index()).is_some_and(|own| own.approval_keys.contains(&key.public())) {
-            return Err(usage(
-                "this is not the member's approval key in the kept state: pass that with --approval-key FILE",
-            ));
-        }
+        let (key, approval_key) = self.keys(secrets, offer)?;
         eprint!("{}", readable(&report.text));
         if !self.args.yes && !prompt::confirm("Give up the later history?")? {
             return Ok(prompt::declined().into());
@@ -91,7 +112,10 @@ impl ForcedRecovery<'_> {
         if id != shown {
             eprintln!("The replicas have signed a newer root for the same state, so the decision is now {id}.");
         }
-        let submission = step.sign(facts.seat, offer, &key);
+        let mut submission = step.sign(facts.seat, offer, &key);
+        if let Some(approval_key) = &approval_key {
+            submission = submission.authorize(facts.seat, offer, approval_key);
+        }
         let mut verdict = self.client.submit_decision(&submission).await.remove(&facts.seat);
         // The reply can be lost while the replica changes epochs. Submitting is idempotent.
         let started = Instant::now();

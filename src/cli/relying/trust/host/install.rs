@@ -78,10 +78,12 @@ impl Install {
 
         let source = Source::new(self.source.as_deref().unwrap_or(CLUSTER));
         let (cluster, cluster_file) = self.cluster(&source, previous.as_ref()).await?;
+        let file_fingerprint = stored_fingerprint(&cluster);
         // The client works on a copy of its state until the changes are accepted.
         let state = WorkingCopy::new().map_err(failure)?;
         let client = state.client(cluster);
         source.update(&client).await;
+        client.save_anchor();
         let offer = Offer::fetch(&client, &compat::search_domains(&settings)).await?;
         if let Some(recovery) = offer.unaccepted.first() {
             return Ok(recoveries::refusal(recovery, None));
@@ -98,8 +100,8 @@ impl Install {
             files
         };
         let (wanted, packages) = (render(), packages::missing(&settings));
-        let mut installation =
-            previous.clone().unwrap_or_else(|| Installation::new(client.anchor().fingerprint(), settings.clone()));
+        let mut installation = previous.clone().unwrap_or_else(|| Installation::new(String::new(), settings.clone()));
+        installation.fingerprint = file_fingerprint;
         installation.settings = settings.clone();
         installation.consent = Consent::required_by(&offer);
         if let Some(search) = &search {
@@ -175,13 +177,22 @@ impl Install {
             return Err(Failure::Usage("no cluster is installed yet: pass a replica's URL and --fingerprint".into()));
         }
         let (cluster, text) = source.read(self.fingerprint.as_deref().or(installed)).await?;
-        match installed.filter(|installed| *installed != cluster.fingerprint()) {
+        let is_update = || {
+            cluster.is_post_quantum()
+                && Cluster::load(CLUSTER.as_ref()).is_ok_and(|it| it.differs_only_in_members(&cluster))
+        };
+        match installed.filter(|installed| *installed != stored_fingerprint(&cluster) && !is_update()) {
             Some(other) => {
                 Err(Failure::Usage(format!("the cluster {other} is installed: run `torrens trust uninstall` first")))
             }
             None => Ok((cluster, text)),
         }
     }
+}
+
+/// The form in which later runs compare the installed file. Earlier releases expect the short one.
+fn stored_fingerprint(cluster: &Cluster) -> String {
+    if cluster.is_post_quantum() { cluster.full_fingerprint().to_string() } else { cluster.fingerprint() }
 }
 
 fn plan(

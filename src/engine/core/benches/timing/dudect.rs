@@ -1,7 +1,7 @@
 //! A leakage test in the style of dudect: fixed and random secrets in random order, and Welch's t-test on the cropped
 //! running times.
 
-#![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
+#![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
 use std::time::{Duration, Instant};
 

@@ -14,7 +14,9 @@ use crate::Cluster;
 use crate::connecting::cluster::Zone;
 use crate::connecting::head::{ChainedHead, chain};
 use crate::connecting::local_replica::LocalReplica;
+use crate::connecting::post_quantum;
 use crate::connecting::seen::Seen;
+use crate::input::InputError;
 use crate::limits::LINK_KEY_SWITCH_MS;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::epochs::HeadKeyChain;
@@ -27,6 +29,11 @@ pub(crate) struct Current(Arc<State>);
 
 struct State {
     anchor: View,
+    /// The post-quantum cluster file that has replaced the anchor since the client started.
+    crossed: OnceLock<Cluster>,
+    /// Where the client's state keeps such a file, and why that could not be read.
+    post_quantum_file: Option<PathBuf>,
+    damage: Option<InputError>,
     /// Its write lock also serializes appending to `anchor`.
     proven: RwLock<Option<Arc<ProvenConfiguration>>>,
     file: Option<PathBuf>,
@@ -59,16 +66,34 @@ pub(crate) struct View {
 }
 
 impl Current {
-    /// Starts from the saved configuration, if there is one.
+    /// Starts from the saved post-quantum cluster file and the saved configuration, if there are any. It does not save
+    /// `anchor`, which the user may only be inspecting.
     pub fn new(anchor: Cluster, seen: &Seen) -> Self {
+        let post_quantum_file = seen.beside(post_quantum::FILE);
+        let (anchor, damage) = match &post_quantum_file {
+            Some(file) if !anchor.is_post_quantum() => match anchor.saved_replacement(file) {
+                Ok(saved) => (saved.unwrap_or(anchor), None),
+                Err(error) => (anchor.trusting_nobody(), Some(error)),
+            },
+            _ => (anchor, None),
+        };
         let file = seen.beside("configuration");
-        let saved = file.as_ref().and_then(|file| ProvenConfiguration::load(file, &anchor.heads, anchor.network));
+        let saved = file.as_ref().and_then(|file| ProvenConfiguration::load_for(file, &anchor));
         let peer_ids = anchor.committee.ids().collect();
         let anchor = View { cluster: anchor, epoch: 0, peer_ids, next: OnceLock::new() };
         let floor = (seen.recoveries().unwrap_or_default().followed, seen.proven());
         let epoch = watch::Sender::new((0, None));
-        let current =
-            Self(Arc::new(State { anchor, proven: RwLock::default(), local: RwLock::default(), file, floor, epoch }));
+        let current = Self(Arc::new(State {
+            anchor,
+            crossed: OnceLock::new(),
+            post_quantum_file,
+            damage,
+            proven: RwLock::default(),
+            local: RwLock::default(),
+            file,
+            floor,
+            epoch,
+        }));
         if let Some(saved) = saved {
             // Nothing precedes it, so it cannot conflict.
             let _ = current.advance(Arc::new(saved), None);
@@ -93,7 +118,11 @@ impl Current {
     }
 
     pub fn anchor(&self) -> &Cluster {
-        &self.0.anchor.cluster
+        self.0.crossed.get().unwrap_or(&self.0.anchor.cluster)
+    }
+
+    pub fn damage(&self) -> Option<&InputError> {
+        self.0.damage.as_ref()
     }
 
     pub fn proven(&self) -> Option<Arc<ProvenConfiguration>> {
@@ -102,8 +131,8 @@ impl Current {
 
     /// The earliest saved configuration whose newest state root key is from `epoch`, if a later one has superseded it.
     pub fn first_with_key_of(&self, epoch: u64) -> Option<ProvenConfiguration> {
-        let (Cluster { heads, network, .. }, newest) = (self.anchor(), self.proven()?);
-        let first = ProvenConfiguration::load(&first_proof_file(self.0.file.as_ref()?, epoch), heads, *network)?;
+        let newest = self.proven()?;
+        let first = ProvenConfiguration::load_for(&first_proof_file(self.0.file.as_ref()?, epoch), self.anchor())?;
         newest.may_follow(first.configuration()).then_some(first)
     }
 
@@ -141,6 +170,10 @@ impl Current {
     }
 
     /// Verifies a state root with the keys that the client knows.
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "callers that accept a row under the root also check its attestations"
+    )]
     pub fn standing(&self, signed: &SignedHead) -> Standing {
         let (Cluster { heads, network, .. }, proven) = (self.anchor(), self.proven());
         let configuration = proven.as_ref().map(|proven| proven.configuration());
@@ -169,14 +202,14 @@ impl Current {
     /// Verifies a proof, and adopts and saves its configuration if that is newer.
     pub fn accept(&self, proof: &[u8]) -> Result<(), Rejected> {
         let Cluster { heads, network, .. } = self.anchor();
-        let proven = Arc::new(ProvenConfiguration::verify(proof, heads, *network)?);
+        let proven = Arc::new(ProvenConfiguration::verify_with(proof, heads, *network, self.roster().as_ref())?);
         let (height, seen) = (proven.head().height, self.0.floor.1);
         if (proven.configuration().recovery_epoch(), height) < self.0.floor {
             return Err(Rejected::Stale { height, seen });
         }
         if self.advance(Arc::clone(&proven), Some(Instant::now()))?
             && let Some(file) = &self.0.file
-            && let Err(error) = proven.save_if_newer(file, heads)
+            && let Err(error) = proven.save_if_newer(file, self.anchor())
         {
             tracing::warn!("{error}; the cluster's configuration will be fetched again next time");
         }
@@ -196,6 +229,12 @@ impl Current {
         let last = self.last();
         if proven.as_ref().is_some_and(|known| !new.may_follow(known.configuration())) {
             return Err(Rejected::Conflicting { epoch: last.epoch });
+        }
+        if !self.anchor().is_post_quantum()
+            && let Some(cluster) = new.post_quantum_file(self.anchor())
+        {
+            self.0.post_quantum_file.iter().for_each(|file| cluster.save_post_quantum(file));
+            self.0.crossed.get_or_init(|| cluster);
         }
         let (cluster, epoch) = (new.apply_to(self.anchor()), new.configuration().epoch);
         if cluster != last.cluster || epoch != last.epoch {

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::{PROOF_PATH, ProvenConfiguration, Rejected};
+use super::{ATTESTED_PROOF_PATH, ProvenConfiguration, Rejected};
 use crate::connecting::cluster::Zone;
 use crate::connecting::fetch::get_by_any_route;
 use crate::connecting::transport::Transport;
@@ -18,6 +18,34 @@ use torrens_registry::governance::member::check_address;
 use torrens_zone::name::Name;
 
 impl Client {
+    /// Unstable: why the saved post-quantum cluster file cannot be read. The client then accepts nothing.
+    #[doc(hidden)]
+    pub fn state_error(&self) -> Option<&crate::input::InputError> {
+        self.cluster.damage()
+    }
+
+    /// Unstable: makes a post-quantum cluster file replace `cluster.toml` for later clients with this state. A stranger's file
+    /// can claim the cluster's ID, so this needs a proven configuration, and any saved members must lead to this file's.
+    #[doc(hidden)]
+    pub fn save_anchor(&self) {
+        let anchor = self.anchor();
+        let file = self.state_file(crate::connecting::post_quantum::FILE).filter(|_| anchor.is_post_quantum());
+        let Some((file, proven)) = file.zip(self.configuration()) else { return };
+        let leads_here = |saved: &Cluster| {
+            saved.differs_only_in_members(anchor)
+                && ProvenConfiguration::verify_for(proven.as_bytes(), saved).is_ok()
+                && proven.post_quantum_file(anchor).and_then(|current| current.roster()) == anchor.roster()
+        };
+        match Cluster::load_post_quantum(&file, anchor.network) {
+            Ok(Some(saved)) if saved == *anchor => {}
+            Ok(Some(saved)) if !leads_here(&saved) => tracing::warn!(
+                "{}: kept for commands with cluster.toml, because the added file is not known to follow it",
+                file.display()
+            ),
+            _ => anchor.save_post_quantum(&file),
+        }
+    }
+
     /// The cluster as its file describes it. [`Self::cluster`] includes later changes.
     pub fn anchor(&self) -> &Cluster {
         self.cluster.anchor()
@@ -67,7 +95,9 @@ impl Client {
             (self.transport.in_current_epoch(), ReplicaSet::EMPTY, JoinSet::new());
         for id in transport.committee().ids() {
             let (transport, within) = (transport.clone(), Duration::from_millis(REQUEST_TIMEOUT_MS));
-            requests.spawn(async move { (id, transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, within).await) });
+            requests.spawn(async move {
+                (id, transport.get(id, ATTESTED_PROOF_PATH, MAX_CONFIGURATION_PROOF, within).await)
+            });
         }
         while !transport.committee().is_kernel(answered)
             && let Some(reply) = requests.join_next().await
@@ -84,7 +114,7 @@ impl Client {
     /// known address works, and then call [`Self::refresh`], because one server can return an outdated revision.
     pub async fn refresh_from(&self, address: &str) -> Result<(), Rejected> {
         check_address(address).map_err(Rejected::Unavailable)?;
-        let reply = get_by_any_route(address, PROOF_PATH, MAX_CONFIGURATION_PROOF, self.timeout).await;
+        let reply = get_by_any_route(address, ATTESTED_PROOF_PATH, MAX_CONFIGURATION_PROOF, self.timeout).await;
         match reply.map_err(Rejected::Unavailable)? {
             (StatusCode::OK, proof) => self.cluster.accept(&proof),
             (status, _) => Err(Rejected::Unavailable(format!("the server has no configuration to offer ({status})"))),

@@ -305,16 +305,17 @@ async fn responses_under_a_replaced_key_do_not_count() {
 fn a_saved_configuration_is_verified_and_never_goes_back() {
     let (folder, key, network) = (tempfile::tempdir().unwrap(), head_key().0.key(), head(1).network);
     let path = folder.path().join("state/cluster.configuration");
+    let anchor = cluster_of(&["a:1", "b:1", "c:1", "d:1"].map(String::from));
     let proven = |revision| ProvenConfiguration::verify(&proof(&configuration(revision), 50), &key, network).unwrap();
     let saved = || ProvenConfiguration::load(&path, &key, network).map(|saved| saved.revision());
     for (revision, expected) in [(3, 3), (2, 3), (4, 4)] {
-        proven(revision).save_if_newer(&path, &key).unwrap();
+        proven(revision).save_if_newer(&path, &anchor).unwrap();
         assert_eq!(saved(), Some(expected));
     }
     fs::write(&path, proof_signed_by(&configuration(9), 50, |head| SignedHead { head, ..signed(self::head(1)) }))
         .unwrap();
     assert_eq!(saved(), None);
-    proven(2).save_if_newer(&path, &key).unwrap();
+    proven(2).save_if_newer(&path, &anchor).unwrap();
     assert_eq!(saved(), Some(2));
 }
 

@@ -10,7 +10,7 @@ use crate::connecting::configuration::ProvenConfiguration;
 use crate::relying::receipt::records::{ProvenRecords, verify_any};
 use crate::relying::receipt::{Fact, Unproven};
 use crate::report::receipt::{Receipt, RecordsReceipt};
-use crate::{Client, Recovery};
+use crate::{Client, Cluster, Recovery};
 use torrens_core::text::{layout, normalize, without_whitespace};
 use torrens_core::time::Timestamp;
 
@@ -42,13 +42,28 @@ pub enum Distrusted {
     AfterReplacement(Replacement),
     #[error("the cluster signed this state, but {0}")]
     GivenUp(Recovery),
+    #[error("it lacks the post-quantum signatures of the members in the cluster file, or of their successors")]
+    Unattested,
 }
 
 impl Client {
     /// Verifies a receipt of any format offline, against the cluster file and the saved configuration. Also returns the
     /// replacement of its key, if there was one: former members could then have backdated the receipt.
     pub fn verify_receipt(&self, text: &str) -> Result<(ProvenRecords, Option<Replacement>), Distrusted> {
-        let proven = verify_any(text, self.anchor())?;
+        self.verify_receipt_with(text, self.anchor()).map_err(|error| {
+            let has_curve_signature = || verify_any(text, &self.anchor().with_curves_only()).is_ok();
+            if error == Unproven::NotSigned.into() && has_curve_signature() { Distrusted::Unattested } else { error }
+        })
+    }
+
+    /// Unstable: like [`Self::verify_receipt`], with the keys of `anchor`.
+    #[doc(hidden)]
+    pub fn verify_receipt_with(
+        &self,
+        text: &str,
+        anchor: &Cluster,
+    ) -> Result<(ProvenRecords, Option<Replacement>), Distrusted> {
+        let proven = verify_any(text, anchor)?;
         let Some(end) = self.check_root(&root_of(text).ok_or(Unproven::NotSigned)?)? else { return Ok((proven, None)) };
         let is_covered = match &proven.title.fact {
             Fact::Operation { outcome, .. } => end.covers(outcome.height, outcome.position, outcome.time),

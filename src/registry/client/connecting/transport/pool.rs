@@ -23,7 +23,9 @@ use super::target::Target;
 use super::{Failure, Response};
 use crate::connecting::cluster::Replica;
 use crate::limits::{COMMAND_CONNECTIONS, EARLY_CONNECTIONS, HTTP_HEAD_TIMEOUT_S, MAX_HTTP_HEAD};
+use torrens_core::crypto::digest::Digest;
 use torrens_link::connect::AddressBook;
+use torrens_link::internal::link_proof;
 
 /// Well below the server's timeout, so that no request uses a connection that is closing.
 const MAX_IDLE: Duration = Duration::from_secs(HTTP_HEAD_TIMEOUT_S / 2);
@@ -42,6 +44,8 @@ pub(super) struct Pool {
 
 struct Connection {
     sender: SendRequest<Full<Bytes>>,
+    /// What the replica has yet to countersign. No response leaves the pool before that.
+    challenge: Option<Digest>,
     idle_since: Instant,
     _slot: OwnedSemaphorePermit,
 }
@@ -67,12 +71,14 @@ impl Connection {
     fn open(target: &Arc<Target>, slot: OwnedSemaphorePermit) -> Opening {
         let target = Arc::clone(target);
         Opening::from_iter([async move {
-            let stream = TokioIo::new(target.connect().await?);
+            let link = target.connect().await?;
+            let challenge = target.challenge(&link)?;
+            let stream = TokioIo::new(link);
             let (sender, driver) =
                 http1::Builder::new().max_buf_size(MAX_HTTP_HEAD).handshake(stream).await.map_err(failed)?;
             // The task ends when the sender is dropped, or the replica closes the connection.
             tokio::spawn(driver);
-            Ok(Self { sender, idle_since: Instant::now(), _slot: slot })
+            Ok(Self { sender, challenge, idle_since: Instant::now(), _slot: slot })
         }])
     }
 
@@ -82,8 +88,14 @@ impl Connection {
 }
 
 impl Pool {
-    pub fn new(replica: Replica, local: Option<SocketAddr>, book: &Arc<AddressBook>, is_for_command: bool) -> Self {
-        let target = Arc::new(Target::new(replica, local, Arc::clone(book)));
+    pub fn new(
+        replica: Replica,
+        network: Digest,
+        local: Option<SocketAddr>,
+        book: &Arc<AddressBook>,
+        is_for_command: bool,
+    ) -> Self {
+        let target = Arc::new(Target::new(replica, network, local, Arc::clone(book)));
         let slots = Arc::new(Semaphore::new(if is_for_command { COMMAND_CONNECTIONS } else { Semaphore::MAX_PERMITS }));
         let count = if is_for_command { EARLY_CONNECTIONS } else { 0 };
         let early = (0..count).filter_map(|_| Arc::clone(&slots).try_acquire_owned().ok());
@@ -127,8 +139,17 @@ impl Pool {
             let (mut connection, is_reused) = self.acquire().await?;
             // If the replica has closed the connection, the next call returns the request unsent.
             let _ = connection.sender.ready().await;
+            match connection.challenge {
+                Some(_) => request.headers_mut().insert(link_proof::HEADER, HeaderValue::from(1)),
+                None => request.headers_mut().remove(link_proof::HEADER),
+            };
             match connection.sender.try_send_request(request).await {
-                Ok(response) => return Ok((connection, response)),
+                Ok(response) => {
+                    if let Some(challenge) = connection.challenge.take() {
+                        self.target.check_proof(&challenge, response.headers())?;
+                    }
+                    return Ok((connection, response));
+                }
                 Err(mut error) => match error.take_message().filter(|_| is_reused) {
                     Some(unsent) => request = unsent,
                     None => return Err(failed(error.into_error())),

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use axum::http::HeaderMap;
+use data_encoding::BASE64;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -16,7 +18,10 @@ use crate::connecting::cluster::Replica;
 use crate::connecting::proxy::{self, Attempt, Proxy};
 use crate::limits;
 use crate::tls::{Pinned, client_config_of_owner, server_name};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::internal::Countersignature;
 use torrens_link::connect::{self, AddressBook};
+use torrens_link::internal::link_proof::{self, Role};
 
 /// A connection to a replica that has proven its key.
 type Link = TlsStream<TcpStream>;
@@ -30,6 +35,7 @@ pub(super) struct Target {
     /// Where the replica listens, if it is on this machine.
     local: Option<SocketAddr>,
     pub replica: Replica,
+    network: Digest,
     tls: TlsConnector,
     book: Arc<AddressBook>,
     /// Why the last connection could not be opened.
@@ -46,13 +52,32 @@ struct RouteError {
 }
 
 impl Target {
-    pub fn new(replica: Replica, local: Option<SocketAddr>, book: Arc<AddressBook>) -> Self {
+    pub fn new(replica: Replica, network: Digest, local: Option<SocketAddr>, book: Arc<AddressBook>) -> Self {
         let tls = TlsConnector::from(Arc::new(client_config_of_owner(Pinned::new([(replica.id, replica.link)]))));
-        Self { local, replica, tls, book, error: Mutex::default(), prefers_proxy: AtomicBool::new(false) }
+        Self { local, replica, network, tls, book, error: Mutex::default(), prefers_proxy: AtomicBool::new(false) }
     }
 
     pub fn last_error(&self) -> Option<String> {
         self.error.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// What the replica must countersign on this connection, if its identity is a post-quantum key.
+    pub fn challenge(&self, link: &Link) -> Result<Option<Digest>, Failure> {
+        let message = || link_proof::message(link.get_ref().1, &self.network, Role::Api);
+        let required = || message().ok_or_else(|| self.fail("the server did not negotiate X25519MLKEM768"));
+        self.replica.identity.is_post_quantum().then(required).transpose()
+    }
+
+    /// Verifies the replica's answer to a [challenge](Self::challenge).
+    pub fn check_proof(&self, challenge: &Digest, headers: &HeaderMap) -> Result<(), Failure> {
+        let proof = headers.get(link_proof::HEADER).and_then(|value| BASE64.decode(value.as_bytes()).ok());
+        let is_proven = proof.is_some_and(|proof| Countersignature(proof).verify(&self.replica.identity, challenge));
+        if is_proven { Ok(()) } else { Err(self.fail("the server did not prove the replica's post-quantum key")) }
+    }
+
+    fn fail(&self, why: &str) -> Failure {
+        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = Some(why.into());
+        Failure::Other(why.into())
     }
 
     pub async fn connect(&self) -> Result<Link, Failure> {
@@ -144,7 +169,7 @@ mod tests {
     #[test]
     fn tls_early_data_is_disabled() {
         let apis = [5304, 5324, 5344, 5364].map(|port| format!("127.0.0.1:{port}"));
-        let target = Target::new(cluster_of(&apis).replicas[0].clone(), None, Arc::default());
+        let target = Target::new(cluster_of(&apis).replicas[0].clone(), Digest::ZERO, None, Arc::default());
         assert!(!target.tls.config().enable_early_data);
     }
 }

@@ -38,7 +38,7 @@ async fn start() -> (Transport, Arc<AtomicUsize>) {
                     let head = format!("HTTP/1.1 200 OK\r\n{header}content-length: {}\r\n\r\n", BODY.len());
                     lines.get_mut().write_all(head.as_bytes()).await?;
                     for byte in BODY.iter().filter(|_| path != "/stall") {
-                        if path == "/slow" || path == PROOF_PATH {
+                        if path == "/slow" || path == ATTESTED_PROOF_PATH {
                             tokio::time::sleep(SLOW_BYTE).await;
                         }
                         lines.get_mut().write_u8(*byte).await?;

@@ -211,7 +211,7 @@ impl Known {
 impl<W: Wanted> Question<W> {
     /// Asks until the replica has one, or says why it never will.
     async fn ask(self) -> Result<W::Found, Problem> {
-        let path = self.wanted.path();
+        let path = self.transport.cluster().proof_path(&self.wanted.path());
         let mut backoff = RETRY;
         loop {
             match self.transport.get(self.replica, &path, limits::MAX_RECEIPT, self.within).await {
@@ -235,7 +235,15 @@ impl<W: Wanted> Question<W> {
 
     /// None if it is of a state before one that was seen, or under another key than the newest that the client knows.
     fn judge(&self, text: &[u8]) -> Result<Option<W::Found>, Unproven> {
-        let found = self.wanted.verify(std::str::from_utf8(text).map_err(unreadable)?, self.transport.cluster())?;
+        let text = std::str::from_utf8(text).map_err(unreadable)?;
+        let cluster = self.transport.cluster();
+        let found = match self.wanted.verify(text, cluster) {
+            // A correct replica may still be before the client's roster.
+            Err(Unproven::NotSigned) if self.wanted.verify(text, &cluster.with_curves_only()).is_ok() => {
+                return Ok(None);
+            }
+            found => found?,
+        };
         let (receipt, proven) = W::proven(&found);
         let head = ChainedHead::from_bytes(&receipt.head).ok_or(Unproven::NotSigned)?;
         match self.transport.cluster().standing(&head.signed) {

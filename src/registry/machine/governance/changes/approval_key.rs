@@ -1,4 +1,5 @@
 use super::Kind;
+use super::migration::check_key_kind;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_APPROVAL_KEY_PROOFS;
@@ -8,6 +9,10 @@ use torrens_registry::internal::KeyUse;
 
 impl Kind for ApprovalKeyChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
+        check_key_kind(&self.key, machine)?;
+        if machine.is_migrating() {
+            return Err("approval keys cannot change during the migration: wait for it, or use `cancel-epoch`".into());
+        }
         if machine.governance.previous_key(self.member) == Some(self.key) {
             return Ok(());
         }

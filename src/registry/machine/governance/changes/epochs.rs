@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::migration::check_member_keys;
 use super::{Kind, invalid};
 use crate::governance::epochs::{Founding, keys_in_use, rsa_issuer};
 use crate::governance::keygen::Keys;
@@ -13,6 +14,8 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::directory::terms::Period;
+use torrens_registry::governance::card::Card;
+use torrens_registry::governance::epochs::MemberCard;
 use torrens_registry::governance::epochs::{
     CancelEpoch, EpochChange, Epochal, Exposure, MemberReport, RefreshSchedule, Roster, roster,
 };
@@ -42,6 +45,7 @@ impl Kind for EpochChange {
             return Err("the cluster has not stored its configuration yet: try again".into());
         }
         let roster = next_roster(self, machine)?;
+        check_member_keys(self, roster.members.len(), machine)?;
         Keys::check_structure(&roster.committee)?;
         let mut algorithms = machine.zones.values().map(|zone| zone.key_ring().zone_algorithm());
         let needs_ecdsa = machine.core.keys.has_p256_keys() || algorithms.any(|it| it != ZoneAlgorithm::Ed25519);
@@ -62,7 +66,8 @@ impl Kind for EpochChange {
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         let newcomers = next_roster(self, machine).map(|roster| roster.newcomers).unwrap_or_default();
-        for key in newcomers.iter().flat_map(|newcomer| [newcomer.block_key, newcomer.link_key]) {
+        let member_keys = self.add.iter().filter_map(|card| Card::member_key(card));
+        for key in newcomers.iter().flat_map(|newcomer| [newcomer.block_key, newcomer.link_key]).chain(member_keys) {
             machine.cancel_pending_key(key, executed);
         }
         machine.start_transition(self, executed);

@@ -1,17 +1,15 @@
 use super::Kind;
+use super::migration::check_key_kind;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::internal::PostQuantumHalf;
 use torrens_core::time::Timestamp;
-use torrens_registry::directory::rules::WITH_POST_QUANTUM_KEYS;
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::registry_key::RegistryKeyChange;
 
 impl Kind for RegistryKeyChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
         let (key, configuration) = (self.key, machine.configuration());
-        if key.is_post_quantum() && machine.rules.in_force() < WITH_POST_QUANTUM_KEYS {
-            return Err(format!("post-quantum keys need protocol version {WITH_POST_QUANTUM_KEYS}"));
-        }
+        check_key_kind(&key, machine)?;
         if !key.is_usable() && !key.is_post_quantum() {
             return Err(format!("{key} is not a valid signing key: create one with `torrens key generate`"));
         }

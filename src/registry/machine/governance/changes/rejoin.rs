@@ -18,7 +18,7 @@ use torrens_registry::internal::Objection;
 /// Whether `key` is the one in the member's `secrets.key`. `None` if that cannot be decided: the state keeps the first
 /// key of a member that is not a founder only as its approval key, which may since have been replaced by an offline
 /// one.
-fn is_first_key(key: PublicKey, member: &Member, founding: &Founding) -> Option<bool> {
+pub(super) fn is_first_key(key: PublicKey, member: &Member, founding: &Founding) -> Option<bool> {
     let founder = member.founding_seat().and_then(|seat| founding.identities.get(seat.index()).copied());
     let first = founder.or(member.key_entry.is_none().then_some(member.block_key));
     first.map(|first| first == key).or((member.approval_key == key).then_some(true))

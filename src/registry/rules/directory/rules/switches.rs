@@ -135,5 +135,5 @@ switches! {
     20 WITH_BOUNDED_DEEDS                "`history-per-day` bounds the growth of a title's deed";
     20 WITH_PERSONAL_WITHDRAWALS         "a sale withdraws the seller's consents, and an edit can withdraw only personal grants";
     20 WITH_P384                         "new issuers have P-384 keys, and roots and zones can have them";
-    20 WITH_POST_QUANTUM_KEYS            "owners and the registry can have keys that sign with Ed25519 and ML-DSA-65";
+    20 WITH_POST_QUANTUM_KEYS            "owners, the registry and members can have keys that sign with Ed25519 and ML-DSA-65";
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::Member;
+use super::registry::RegistryKey;
 use super::returning::returning;
 use super::successor::{Succession, Written, state_file};
 use crate::config::row_file::History;
@@ -12,8 +13,8 @@ use crate::config::{ConfigError, file, policy, structure};
 use crate::limits::MAX_PLAN;
 use torrens_ceremony::{Card, Plan, addresses};
 use torrens_client::Cluster;
+use torrens_client::internal::post_quantum::FILE;
 use torrens_core::crypto::digest::Digest;
-use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::Table;
 use torrens_core::text;
 use torrens_core::time::Timestamp;
@@ -26,11 +27,14 @@ use torrens_registry::internal::post_quantum::{INVITATION_KEY_ROW, is_owner_key}
 use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_registry::protocol::progress::Progress;
 use torrens_runtime::internal::catch_panic;
+use torrens_state::rosters::ROSTERS_ROW;
 
 /// A [`Succession`] whose history stays in the state file.
 pub struct StreamedSuccession {
     pub predecessor: Cluster,
     pub root: SignedHead,
+    /// If the predecessor is post-quantum.
+    pub attested: Option<AttestedRoot>,
     /// The keys that lead from the genesis to the signer of the root.
     pub head_keys: HeadKeyChain,
     /// The last commit that is inherited.
@@ -41,7 +45,20 @@ pub struct StreamedSuccession {
     pub handover: Option<Handover>,
 }
 
+/// A state root that the members in a post-quantum cluster file, or their successors, have attested.
+pub struct AttestedRoot {
+    /// Only its fingerprint authenticates it.
+    pub cluster: Cluster,
+    /// The input for [`Cluster::verify_root`].
+    pub root: Vec<u8>,
+}
+
 impl StreamedSuccession {
+    /// The predecessor's cluster file whose fingerprint vouches for the state.
+    pub fn vouching_file(&self) -> &Cluster {
+        self.attested.as_ref().map_or(&self.predecessor, |attested| &attested.cluster)
+    }
+
     pub(super) fn load(self) -> Result<Succession, String> {
         let inheritance = self.inheritance.load().map_err(|error| error.to_string())?;
         Ok(Succession { predecessor: self.predecessor, root: self.root, inheritance })
@@ -59,10 +76,11 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     let members: Vec<Card> = written.member.iter().enumerate().map(card).collect::<Result<_, _>>()?;
     addresses::check_cluster(&members)?;
     let committee = structure::parse_located(&written.structure).map_err(|(_, cause)| format!("structure: {cause}"))?;
-    let registry = PublicKey::parse(&written.registry).filter(|key| is_owner_key(key, written.rules));
-    let registry = registry.ok_or("registry: invalid public key")?;
+    let registry = Some(RegistryKey::parse(&written.registry, written.rules)?);
+    let registry = registry.filter(|it| is_owner_key(&it.key, written.rules)).ok_or("registry: invalid public key")?;
     let (predecessor, root, head_keys) = (cluster_of(&state)?, *state.root(), state.head_keys());
     let (header, tables) = state.into_parts();
+    let attested = attested_root(&header, &tables)?;
     let (progress, SplitState { tables, history: changes }) =
         catch_panic(|| execute_blocks(&header, tables).map_err(|error| error.to_string()))
             .map_err(|panic| format!("cannot execute the state's blocks: {panic}"))??;
@@ -75,11 +93,9 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     }
     let mut zones = founding_zones(&header.genesis, &tables, time).map_err(|error| error.to_string())?;
     policy::check_algorithms(&zones, &committee, written.rules)?;
-    // Invitations need the key's Ed25519 half, which only a proposal records.
     let mut meta = tables.get(&Table::Meta).into_iter().flatten();
-    if registry.is_post_quantum() && !meta.any(|(key, row)| key == INVITATION_KEY_ROW && row.starts_with(&registry.0)) {
-        return Err("registry: use the predecessor's key or an Ed25519 key, and replace it by proposal later".into());
-    }
+    let inherits_half = meta.any(|(key, row)| key == INVITATION_KEY_ROW && row.starts_with(&registry.key.0));
+    let registry = if inherits_half { registry.key } else { registry.mark(&mut zones)? };
     let handover = (written.rules >= WITH_SUCCESSOR_HANDOVER)
         .then(|| Handover::new(&header.genesis, &tables, time, |old| returning(old, &predecessor, &members)));
     let handover = handover.transpose().map_err(|error| error.to_string())?;
@@ -100,7 +116,22 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     let authority_dealer = super::authority_dealer(written.authority_dealer, written.rules);
     let plan = Plan { digest, rules: written.rules, created, committee, members, registry, zones, authority_dealer };
     plan.check().map_err(|error| error.to_string())?;
-    Ok((plan, StreamedSuccession { predecessor, root, head_keys, progress, inheritance, history_entries, handover }))
+    Ok((
+        plan,
+        StreamedSuccession { predecessor, root, attested, head_keys, progress, inheritance, history_entries, handover },
+    ))
+}
+
+/// Fails if the state has rosters but its header has no valid attestations. The rows must match the header's root.
+fn attested_root(header: &StateHeader, tables: &Tables) -> Result<Option<AttestedRoot>, String> {
+    if header.attested.is_none() && tables.get(&Table::Meta).into_iter().flatten().all(|(key, _)| key != ROSTERS_ROW) {
+        return Ok(None);
+    }
+    let invalid = "the state lacks the post-quantum signatures of its cluster's members";
+    let (text, root) = header.attested.as_ref().ok_or(invalid)?;
+    let cluster = Cluster::read(text, Path::new(FILE)).map_err(|error| error.to_string())?;
+    let is_valid = cluster.is_post_quantum() && cluster.verify_root(root).is_some_and(|it| it.signed == header.root);
+    is_valid.then(|| Some(AttestedRoot { cluster, root: root.clone() })).ok_or_else(|| invalid.into())
 }
 
 fn execute_blocks(header: &StateHeader, tables: Tables) -> Result<(Progress, SplitState), StateError> {

@@ -1,7 +1,7 @@
 //! Serves the log and the state to auditors ([`crate::audit`]).
 //!
 //! ```text
-//! GET  /v1/log?above=ROUND                         a LogPage
+//! GET  /v1/log?above=ROUND                         a LogPage. With `attested`, the attestations of its roots follow
 //! POST /v1/log/blocks                              PeerMessage::Fetch → PeerMessage::Blocks
 //! GET  /v1/log/state/{height}?offset=&length=      a part of a checkpoint; its manifest if there is no query
 //! ```
@@ -26,13 +26,15 @@ use serde::{Deserialize, Serialize};
 
 use super::Api;
 use super::permits::Permits;
-use crate::http::{Problem, Rates, Source, Unreadable, state_routes};
+use crate::http::{Attested, Problem, Rates, Source, Unreadable, state_routes};
 use crate::limits::{
     FETCH_ANSWER, MAX_ANSWERED_BLOCKS, MAX_LOG_REQUEST, MAX_READS_WAITING, STATE_COPIES_OPEN, STATE_HELD, STATE_IDLE,
     SYNC_CHUNK,
 };
 use torrens_core::codec;
+use torrens_core::internal::encode_with;
 use torrens_core::throttle::Limit;
+use torrens_driver::internal::stored_attestations;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_runtime::requests::unhurried;
 use torrens_state::message::PeerMessage;
@@ -122,11 +124,18 @@ async fn page(
     State(api): State<Arc<Api>>,
     Extension(service): Extension<Arc<Service>>,
     Extension(Source(client)): Extension<Source>,
+    Attested(is_attested): Attested,
     query: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<Vec<u8>, Problem> {
     let Query(PageQuery { above }) = query.map_err(|_| Problem::bad_request("bad-query", "above must be a round"))?;
     let reader = api.reader.load_full();
-    read(&service.blocks, client, move || read_page(&*reader, above).map(|page| codec::encode(&page))).await
+    let encoded = move || {
+        let page = read_page(&*reader, above)?;
+        let of_root = |root: &Option<SignedHead>| root.map_or(Ok(None), |it| stored_attestations(&*reader, &it.head));
+        let attestations = is_attested.then(|| page.roots.iter().map(of_root).collect::<Result<Vec<_>, _>>());
+        Ok(encode_with(&page, attestations.transpose()?.as_ref()))
+    };
+    read(&service.blocks, client, encoded).await
 }
 
 fn signed_root(store: &impl Read, which: Local) -> Result<Option<SignedHead>, StoreError> {

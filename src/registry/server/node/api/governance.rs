@@ -9,7 +9,7 @@
 //! GET /v1/prefix-zones                         Answer<[PrefixZoneReport]>
 //! GET /v1/safeguards                           Answer<SafeguardsReport>
 //! GET /v1/configuration                        Answer<ConfigurationReport>
-//! GET /v1/configuration/proof                  DatedProof
+//! GET /v1/configuration/proof                  DatedProof, or with `?attested` an AttestedProof
 //! GET /v1/recoveries/proof                     ConfigurationProof, for the row with the recovery decisions
 //! GET /v1/epoch                                Answer<EpochReply>
 //! ```
@@ -23,7 +23,8 @@ use std::time::Duration;
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
-use axum::response::Response;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use serde::Deserialize;
@@ -31,7 +32,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{Api, root_usage};
-use crate::http::{NoReceipt, Problem, Rates, Source, Unreadable, found, state_routes};
+use crate::http::{Attested, NoReceipt, Problem, Rates, Source, Unreadable, found, state_routes};
 use crate::limits::{HEAD_PATIENCE_MS, PROPOSALS_PER_PAGE, RECEIPT_PAUSE_MS};
 use crate::node::ca::authorities;
 use crate::node::dns::zone_keys;
@@ -42,6 +43,7 @@ use torrens_client::denial::DenialReport;
 use torrens_client::head::ChainedHead;
 use torrens_client::internal::SafeguardsReport;
 use torrens_client::internal::decisions_key;
+use torrens_client::internal::post_quantum::AttestedProof;
 use torrens_client::prefixes::PrefixZoneReport;
 use torrens_client::report::Answer;
 use torrens_client::report::proposals::{
@@ -54,15 +56,17 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::directory::rules::WITH_P384;
-use torrens_registry::governance::{Change, HISTORY_PREFIX, Record, Subject, history_key};
+use torrens_registry::governance::{Change, Configuration, HISTORY_PREFIX, Membership, Record, Subject, history_key};
 use torrens_registry::internal::EpochReply;
 use torrens_registry::protocol::head::SignedHead;
+use torrens_state::rosters::{Attestations, RosterProof};
 use torrens_store::Read;
 
 /// The routes that read governance state. They share the budget `reads` with the rest of the API.
 pub(crate) fn router(api: Arc<Api>, reads: Arc<Rates>) -> Router {
     let routes = Router::new()
         .route("/ca.pem", get(authorities::roots))
+        .route("/cluster-pq.toml", get(post_quantum_file))
         .route("/v1/authorities/proof", get(authorities::proof))
         .route("/v1/configuration", get(configuration))
         .route("/v1/configuration/proof", get(configuration_proof))
@@ -215,16 +219,18 @@ async fn configuration(State(api): State<Arc<Api>>) -> Json<Answer<Configuration
 async fn configuration_proof(
     State(api): State<Arc<Api>>,
     Extension(Source(client)): Extension<Source>,
-) -> Result<Json<DatedProof>, Problem> {
+    Attested(is_attested): Attested,
+) -> Result<Json<AttestedProof>, Problem> {
     let attempt = || async {
         let active = api.membership.active();
         let saved = || serde_json::from_slice(active.proven.as_ref()?.as_bytes()).ok();
         let executed = api.snapshot().configuration().revision;
-        match executed.cmp(&active.configuration.revision) {
+        let proof: Option<AttestedProof> = match executed.cmp(&active.configuration.revision) {
             Ordering::Less => saved(),
             Ordering::Equal => prove_configuration(&api).await.or_else(saved),
             Ordering::Greater => prove_configuration(&api).await,
-        }
+        };
+        if is_attested { proof } else { proof?.without_attestations() }
     };
     when_signed(&api, client, attempt).await
 }
@@ -232,9 +238,10 @@ async fn configuration_proof(
 async fn recoveries_proof(
     State(api): State<Arc<Api>>,
     Extension(Source(client)): Extension<Source>,
+    attested: Attested,
 ) -> Result<Json<ConfigurationProof>, Problem> {
     let row = |snapshot: &Snapshot| Some(&snapshot.epochs().decisions).filter(|it| !it.is_empty()).map(codec::encode);
-    when_signed(&api, client, || prove(&api, decisions_key(), row)).await
+    when_signed(&api, client, || prove(&api, decisions_key(), row, attested)).await
 }
 
 /// Repeats `attempt` until a signed state root covers the row.
@@ -257,20 +264,32 @@ pub(crate) async fn when_signed<T, F: Future<Output = Option<T>>>(
 }
 
 /// Returns `None` if the latest signed state root does not cover the current configuration yet.
-pub(crate) async fn prove_configuration(api: &Api) -> Option<DatedProof> {
+pub(crate) async fn prove_configuration(api: &Api) -> Option<AttestedProof> {
     let row = |snapshot: &Snapshot| Some(snapshot.configuration()).filter(|it| it.revision > 0).map(codec::encode);
     let replacements =
         |snapshot: &Snapshot| Some(&snapshot.epochs().key_replacements).filter(|it| !it.is_empty()).map(codec::encode);
-    let (head, [part, replacements]) =
-        prove_rows(api, [ConfigurationProof::key(), DatedProof::key()], [row, replacements]).await?;
+    let rosters = |it: &Snapshot| Some(&it.configuration().rosters).filter(|it| !it.is_empty()).map(codec::encode);
+    let keys = [ConfigurationProof::key(), DatedProof::key(), AttestedProof::key()];
+    let (head, [part, replacements, rosters]) =
+        prove_rows(api, keys, [row, replacements, rosters], Attested(true)).await?;
     let key_replacements = Some(replacements).filter(|part| !part.rows.is_empty());
-    Some(DatedProof { configuration: ConfigurationProof::new(&head, part), key_replacements })
+    let configuration = part.rows.first().and_then(|row| Configuration::from_row(&row.0));
+    let rosters = configuration.filter(AttestedProof::needs_rosters).map(|_| rosters);
+    Some(AttestedProof {
+        dated: DatedProof { configuration: ConfigurationProof { head, part }, key_replacements },
+        rosters,
+    })
 }
 
 /// Proves the `row` of the current snapshot, if the latest signed state root covers it.
-pub(crate) async fn prove(api: &Api, key: (Table, Vec<u8>), row: EncodeRow) -> Option<ConfigurationProof> {
-    let (head, [part]) = prove_rows(api, [key], [row]).await?;
-    Some(ConfigurationProof::new(&head, part))
+pub(crate) async fn prove(
+    api: &Api,
+    key: (Table, Vec<u8>),
+    row: EncodeRow,
+    attested: Attested,
+) -> Option<ConfigurationProof> {
+    let (head, [part]) = prove_rows(api, [key], [row], attested).await?;
+    Some(ConfigurationProof { head, part })
 }
 
 type EncodeRow = fn(&Snapshot) -> Option<Vec<u8>>;
@@ -279,20 +298,52 @@ async fn prove_rows<const N: usize>(
     api: &Api,
     keys: [(Table, Vec<u8>); N],
     rows: [EncodeRow; N],
-) -> Option<(ChainedHead, [Part; N])> {
+    attested: Attested,
+) -> Option<(Vec<u8>, [Part; N])> {
     let (reply, answer) = oneshot::channel();
     api.core.inputs.try_send(Request::Prove(keys.to_vec(), reply).into()).ok()?;
-    let (signed, proofs) = answer.await.ok()??;
+    let (signed, proofs, attestations) = answer.await.ok()??;
     let (snapshot, mut parts) = (api.snapshot(), Vec::new());
     for ((key, row), proof) in keys.iter().zip(rows).zip(&proofs) {
         let part = Part::new(row(&snapshot).into_iter().collect(), proof);
         parts.push(part.is_under(&signed.head.root, key).then_some(part)?);
     }
-    Some((chained(signed, &snapshot)?, parts.try_into().ok()?))
+    Some((Root::new(signed, attestations, attested, &snapshot)?.to_bytes(), parts.try_into().ok()?))
 }
 
-/// Adds the keys that lead from the cluster file to this state root. `None` if `snapshot` is from an earlier epoch.
-pub(crate) fn chained(signed: SignedHead, snapshot: &Snapshot) -> Option<ChainedHead> {
-    let configuration = snapshot.configuration();
-    (configuration.epoch >= signed.head.epoch).then(|| ChainedHead::new(signed, &configuration.head_keys))
+/// A signed state root with the keys that lead to it from a cluster file.
+pub(crate) struct Root {
+    pub chained: ChainedHead,
+    proof: Option<RosterProof>,
+}
+
+impl Root {
+    /// `None` if `snapshot` is older than the root's keys.
+    pub fn new(
+        signed: SignedHead,
+        attestations: Option<Attestations>,
+        Attested(is_attested): Attested,
+        snapshot: &Snapshot,
+    ) -> Option<Self> {
+        let Membership { epoch, head_keys, rosters, .. } = &snapshot.configuration().membership;
+        let is_current = *epoch >= signed.head.epoch && (attestations.is_none() || !rosters.is_empty());
+        let prove = |attestations| RosterProof::new(rosters, &snapshot.epochs().roster_endorsements, attestations);
+        let proof = attestations.filter(|_| is_attested).map(prove);
+        is_current.then(|| Self { chained: ChainedHead::new(signed, head_keys), proof })
+    }
+
+    pub fn is_attested(&self) -> bool {
+        self.proof.is_some()
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        self.proof.as_ref().map_or_else(|| self.chained.to_bytes(), |proof| self.chained.to_attested_bytes(proof))
+    }
+}
+
+/// The post-quantum cluster file of the current members. Its fingerprint authenticates it.
+async fn post_quantum_file(State(api): State<Arc<Api>>) -> Result<impl IntoResponse, Problem> {
+    let none = || Problem::new(StatusCode::NOT_FOUND, "no-clients-file", "this cluster is not post-quantum");
+    let cluster = api.membership.post_quantum_file().ok_or_else(none)?;
+    Ok(([(header::CONTENT_TYPE, "application/toml")], cluster.to_toml()))
 }

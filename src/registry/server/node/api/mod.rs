@@ -37,7 +37,7 @@ use self::page_stats::PageStats;
 use self::permits::Permits;
 use self::submitted::Submitted;
 use self::waiters::Waiters;
-use crate::http::{Backend, NoReceipt, Unreadable, Until};
+use crate::http::{Attested, Backend, NoReceipt, Unreadable, Until};
 use crate::limits;
 use crate::node::ca::tls::Tls;
 use crate::node::members::member_status::Standing;
@@ -375,11 +375,15 @@ impl Backend for Api {
     }
 
     async fn receipt(&self, client: IpAddr, subject: Subject) -> Result<String, NoReceipt> {
-        self.receipt_of(client, subject).await
+        self.receipt_with(client, subject, Vec::new(), Attested(false)).await
     }
 
     async fn records_receipt(&self, client: IpAddr, title: Name, names: Vec<Name>) -> Result<String, NoReceipt> {
-        self.receipt_with(client, Subject::Title(title), names).await
+        self.receipt_with(client, Subject::Title(title), names, Attested(false)).await
+    }
+
+    async fn attested_receipt(&self, client: IpAddr, subject: Subject, names: Vec<Name>) -> Result<String, NoReceipt> {
+        self.receipt_with(client, subject, names, Attested(true)).await
     }
 
     fn certificate(&self, position: u64) -> Answer<Option<CertificateReport>> {

@@ -11,11 +11,11 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::Api;
-use super::governance::chained;
-use crate::http::{NoReceipt, Unreadable};
+use super::governance::Root;
+use crate::http::{Attested, NoReceipt, Unreadable};
 use crate::limits::{HEAD_PATIENCE_MS, MAX_RECEIPT, MAX_RECEIPT_KEYS, MAX_RECEIPT_ROWS, RECEIPT_PAUSE_MS};
 use crate::node::process::core::{Input, Request};
-use torrens_client::head::ChainedHead;
+use torrens_client::internal::post_quantum::ATTESTED_VERSION;
 use torrens_client::report::proposals::ConfigurationProof;
 use torrens_client::report::receipt::{Part, Receipt, RecordsReceipt, Subject};
 use torrens_core::crypto::merkle::{PAGE_ROWS, Proof};
@@ -27,20 +27,17 @@ use torrens_zone::name::Name;
 type Key = (Table, Vec<u8>);
 
 impl Api {
-    pub(crate) async fn receipt_of(&self, client: IpAddr, subject: Subject) -> Result<String, NoReceipt> {
-        self.receipt_with(client, subject, Vec::new()).await
-    }
-
     /// If there are `names`, the subject is their title and the result is a [`RecordsReceipt`].
     pub(crate) async fn receipt_with(
         &self,
         client: IpAddr,
         subject: Subject,
         names: Vec<Name>,
+        attested: Attested,
     ) -> Result<String, NoReceipt> {
         let until = Instant::now() + Duration::from_millis(HEAD_PATIENCE_MS);
         loop {
-            if let Some(receipt) = self.look_for_receipt(client, &subject, &names).await? {
+            if let Some(receipt) = self.look_for_receipt(client, &subject, &names, attested).await? {
                 return Ok(receipt);
             }
             if Instant::now() >= until {
@@ -56,6 +53,7 @@ impl Api {
         client: IpAddr,
         subject: &Subject,
         names: &[Name],
+        attested: Attested,
     ) -> Result<Option<String>, NoReceipt> {
         let snapshot = self.snapshot();
         let last = match subject {
@@ -83,8 +81,8 @@ impl Api {
         if self.core.inputs.try_send(Request::Prove(keys.clone(), reply).into()).is_err() {
             return Ok(None);
         }
-        let Ok(Some((signed, proofs))) = answer.await else { return Ok(None) };
-        let Some(signed) = chained(signed, &self.snapshot()) else { return Ok(None) };
+        let Ok(Some((signed, proofs, attestations))) = answer.await else { return Ok(None) };
+        let Some(signed) = Root::new(signed, attestations, attested, &self.snapshot()) else { return Ok(None) };
         let busy = NoReceipt::Unreadable(Unreadable::Busy);
         let permit = self.history_reads.take(client).await.ok_or(busy)?;
         let (reader, subject, names) = (self.reader.load_full(), subject.clone(), names.to_vec());
@@ -104,7 +102,7 @@ fn receipt(
     subject: Subject,
     names: Vec<Name>,
     keys: &[Key],
-    head: &ChainedHead,
+    root: &Root,
     proofs: &[Proof],
 ) -> Result<Result<Option<String>, NoReceipt>, StoreError> {
     let (mut parts, mut bytes) = (Vec::new(), 0);
@@ -115,13 +113,17 @@ fn receipt(
             return Ok(Err(NoReceipt::TooLong));
         }
         let part = Part::new(rows, proof);
-        if !part.is_under(&head.signed.head.root, key) {
+        if !part.is_under(&root.chained.signed.head.root, key) {
             return Ok(Ok(None));
         }
         parts.push(part);
     }
     let of_names = parts.split_off(parts.len().saturating_sub(names.len()));
-    let receipt = Receipt::with_chain(subject, head, parts);
+    let mut receipt = Receipt::with_chain(subject, &root.chained, parts);
+    if root.is_attested() {
+        receipt.version = ATTESTED_VERSION;
+        receipt.head = root.to_bytes();
+    }
     let text = match names.is_empty() {
         true => receipt.to_text(),
         false => RecordsReceipt::new(receipt, names.into_iter().zip(of_names)).to_text(),

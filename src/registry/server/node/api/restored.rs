@@ -32,6 +32,7 @@ const OPEN_ROUTES: &[&str] = &[
     "/rdap/help",
     // Configuration.
     "/cluster.toml",
+    "/cluster-pq.toml",
     "/v1/configuration",
     "/v1/configuration/proof",
     "/v1/denial",

@@ -14,7 +14,7 @@ use axum::http::header;
 use axum::response::IntoResponse;
 use prometheus_client::registry::Registry;
 
-use crate::http::{Problem, Source};
+use crate::http::{Attested, Problem, Source};
 use crate::node::api::Api;
 use crate::node::api::governance::{prove, when_signed};
 use torrens_client::authorities::{bundle, extended_row_key, row_key};
@@ -33,13 +33,15 @@ pub(crate) async fn proof(
     State(api): State<Arc<Api>>,
     Extension(Source(client)): Extension<Source>,
     RawQuery(query): RawQuery,
+    attested: Attested,
 ) -> Result<Json<ConfigurationProof>, Problem> {
     let row = |snapshot: &Snapshot| {
         Some(snapshot.authorities()).filter(|set| set.revision > 0).map(AuthoritySet::abridged_row)
     };
-    let attempt = || match query.as_deref() == Some("extended") && api.snapshot().authorities().is_extended() {
-        true => prove(&api, extended_row_key(), |snapshot| snapshot.authorities().extended_row()),
-        false => prove(&api, row_key(), row),
+    let wants_extended = query.unwrap_or_default().split('&').any(|parameter| parameter == "extended");
+    let attempt = || match wants_extended && api.snapshot().authorities().is_extended() {
+        true => prove(&api, extended_row_key(), |snapshot| snapshot.authorities().extended_row(), attested),
+        false => prove(&api, row_key(), row, attested),
     };
     when_signed(&api, client, attempt).await
 }

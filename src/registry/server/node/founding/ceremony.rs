@@ -7,6 +7,7 @@
 //!
 //! ```text
 //! DIR/cluster.toml            for clients; written last, so that it tells a finished ceremony
+//! DIR/cluster-pq.toml         the same, if the cluster is post-quantum
 //! DIR/trust/ZONE.key, .ds     DNSKEY and DS in zone-file form (the root zone: root.key)
 //! DIR/trust/ca.pem            the root's certificate
 //! DIR/keys/registry.key       owner of the names that the zone files bring
@@ -25,16 +26,19 @@ use anyhow::{Context, bail};
 use rand_core::OsRng;
 use zeroize::Zeroizing;
 
-use super::local_founding::join_all_with;
+use super::local_founding::{Choices, found_locally};
 use crate::config::http::Http;
+use crate::config::plan::registry::RegistryKey;
 use crate::config::replica::{Listen, LogLevel};
 use crate::config::secondaries::Secondaries;
 use crate::config::{ReplicaConfig, RootShare, SecretBundle};
 use crate::limits::{DEFAULT_RATE_LIMIT, RSA_PRIME_BITS};
 use crate::node::ca::tls::testbed::Https;
+use crate::node::members::cluster_files;
 use crate::node::process::clock;
 use torrens_client::cluster::{Cluster, Issuer, Replica, Zone};
 use torrens_client::files::file;
+use torrens_client::internal::post_quantum;
 use torrens_client::keyfile;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{heads, sealing};
@@ -44,6 +48,7 @@ use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::crypto::frost;
 use torrens_core::crypto::p256::short;
 use torrens_core::crypto::shoup::{self, DealError, SafePrime, seek_safe_prime};
+use torrens_core::internal::{MemberSecret, OwnerKey};
 use torrens_link::internal::durable;
 use torrens_machine::authorities::{DealtRsa, certify_dealt};
 use torrens_machine::genesis::{Genesis, GenesisZone, crl_urls};
@@ -51,6 +56,7 @@ use torrens_registry::ca::certificate;
 use torrens_registry::directory::rules;
 use torrens_registry::signing::keyring::{ZoneAlgorithm, ZoneAnchor};
 use torrens_registry::signing::policy::Policy;
+use torrens_state::rosters::MAX_ROSTER_MEMBERS;
 use torrens_store::internal::{Origin, create_database};
 use torrens_zone::master::ZoneFile;
 use torrens_zone::name::Name;
@@ -105,9 +111,20 @@ impl Deal {
     /// Like [`Self::run`], with a testbed's TLS settings.
     #[doc(hidden)]
     pub fn run_with(self, https: Option<&Https>, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
+        self.run_choosing(false, https, progress)
+    }
+
+    /// Unstable: like [`Self::run_with`], for a cluster that may be post-quantum.
+    #[doc(hidden)]
+    pub fn run_choosing(
+        self,
+        is_post_quantum: bool,
+        https: Option<&Https>,
+        progress: &(dyn Fn(&str) + Sync),
+    ) -> anyhow::Result<()> {
         if self.zones.iter().any(|(zone, _)| ZoneAlgorithm::of_zone(zone) != ZoneAlgorithm::Ed25519) {
             // Only the ceremony generates ECDSA keys.
-            return join_all_with(self, ReplicaId(0), https, progress);
+            return found_locally(self, Choices { authority_dealer: ReplicaId(0), is_post_quantum, https }, progress);
         }
         self.refuse_traces()?;
         let Self { directory, committee, mut zones, port_base, primes } = self;
@@ -123,7 +140,8 @@ impl Deal {
         if let Some(https) = https {
             https.publish(&mut zones, &links.iter().map(SecretKey::public).collect::<Vec<_>>())?;
         }
-        let registry = SecretKey::generate(&mut rng);
+        let registry = OwnerKey::generate(is_post_quantum, &mut rng);
+        RegistryKey::from(&registry).mark(&mut zones).map_err(anyhow::Error::msg)?;
         let mut zone_shares: Vec<BTreeMap<Name, Zeroizing<Vec<u8>>>> =
             committee.ids().map(|_| BTreeMap::new()).collect();
         let mut genesis_zones = Vec::new();
@@ -139,7 +157,7 @@ impl Deal {
         let (authority, root, _) = certify_dealt(&signing, Some(&root_key), facts, &mut rng)?;
         let apis = committee.ids().map(|id| Ok(ports(port_base, id)?.http.to_string()));
         let apis = apis.collect::<anyhow::Result<Vec<_>>>()?;
-        let genesis = Genesis {
+        let mut genesis = Genesis {
             rules: rules::NEWEST,
             created,
             committee: committee.clone(),
@@ -154,6 +172,9 @@ impl Deal {
             crl_urls: crl_urls(&committee, apis.iter().map(String::as_str)),
             root,
         };
+        if is_post_quantum && committee.len() <= MAX_ROSTER_MEMBERS {
+            genesis.set_member_keys(identities.iter().map(|key| MemberSecret::of(key).public()).collect());
+        }
         genesis.check_policies()?;
         let cluster = clients_file(&genesis, replicas_here(&genesis, port_base)?);
         let digest = Cluster::digest_of(&cluster);
@@ -163,7 +184,7 @@ impl Deal {
         progress("writing keys and databases");
         durable::create_dir_all(&directory.join("keys"), 0o777)?;
         durable::create_dir_all(&directory.join("trust"), 0o777)?;
-        keyfile::create(&directory.join("keys/registry.key"), &registry)?;
+        keyfile::create_any(&directory.join("keys/registry.key"), &registry)?;
         write_trust(&directory, &genesis)?;
         for (id, share) in committee.ids().zip(root_key.1) {
             let (key, certificate) = (root_key.0.clone(), genesis.trusted_certificate().to_vec());
@@ -185,9 +206,9 @@ impl Deal {
             };
             write_replica(&directory, &committee, port_base, &bundle, network, &genesis_bytes)?;
             https.map_or(Ok(()), |https| https.configure(&replica_home(&directory, id)))?;
-            write_clients_file(&replica_home(&directory, id), &cluster)?;
+            write_founding_files(&replica_home(&directory, id), &cluster, &genesis)?;
         }
-        write_clients_file(&directory, &cluster)
+        write_founding_files(&directory, &cluster, &genesis)
     }
 
     /// A half-finished or another ceremony's directory is left alone.
@@ -391,11 +412,23 @@ pub(crate) fn clients_file(genesis: &Genesis, replicas: Vec<Replica>) -> String 
     cluster.to_toml()
 }
 
+/// Writes the post-quantum cluster file if the genesis has a roster, and then `cluster.toml`, whose text this is.
+pub(crate) fn write_founding_files(directory: &Path, text: &str, genesis: &Genesis) -> anyhow::Result<()> {
+    let original = Cluster::read(text, &cluster_file(directory))?;
+    if let Some(cluster) = original.with_last_roster(&genesis.configuration().rosters) {
+        cluster_files::save(directory, &cluster)?;
+    }
+    write_clients_file(directory, text)
+}
+
 /// It tells a finished ceremony, so half of it must not be there. Whoever gets the folder `trust` alone finds it there
 /// too.
 pub(crate) fn write_clients_file(directory: &Path, text: &str) -> anyhow::Result<()> {
     let trust = directory.join("trust");
     if trust.exists() {
+        if let Ok(post_quantum) = std::fs::read(directory.join(post_quantum::FILE)) {
+            file::replace(&trust.join(post_quantum::FILE), &post_quantum, 0o644)?;
+        }
         file::replace(&cluster_file(&trust), text.as_bytes(), 0o644)?;
         let cluster = Cluster::read(text, &cluster_file(&trust))?;
         // A cluster file has no room for some keys, which `write_trust` takes from the genesis.

@@ -38,7 +38,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, interval, timeout};
 
 use super::ceremony::{
-    GENESIS_FILE, Primes, clients_file, cluster_file, deal_rsa, replica_config, write_clients_file, write_trust,
+    GENESIS_FILE, Primes, clients_file, cluster_file, deal_rsa, replica_config, write_founding_files, write_trust,
 };
 use super::progress::state_file;
 use crate::config::custody::JOINING;
@@ -354,7 +354,7 @@ impl Join {
         }
         write_trust(&self.home, &genesis)?;
         let signatures: Vec<Signature> = agreed.iter().map(|agreement| agreement.clients).collect();
-        write_clients_file(&self.home, &Cluster::signed(&clients_text(&self.plan, &genesis), &signatures))?;
+        write_founding_files(&self.home, &Cluster::signed(&clients_text(&self.plan, &genesis), &signatures), &genesis)?;
         clean_up(&self.home)
     }
 }

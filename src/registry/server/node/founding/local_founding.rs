@@ -10,15 +10,17 @@ use tokio::sync::{Barrier, watch};
 
 use super::ceremony::{Deal, GENESIS_FILE, cluster_file, operator, ports, replica_home, root_share_file, write_trust};
 use super::join::Join;
+use crate::config::plan::registry::RegistryKey;
 use crate::config::{member, root_share};
 use crate::node::ca::tls::testbed::Https;
+use crate::node::members::cluster_files;
 use crate::node::process::clock;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys, Plan};
 use torrens_client::files::file;
 use torrens_client::keyfile;
 use torrens_core::committee::ReplicaId;
-use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::OwnerKey;
 use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
 use torrens_registry::directory::rules;
@@ -36,7 +38,23 @@ pub fn join_all_with(
     https: Option<&Https>,
     progress: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<()> {
+    found_locally(deal, Choices { authority_dealer, is_post_quantum: false, https }, progress)
+}
+
+/// Unstable: what [`Deal`] has no fields for.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Choices<'a> {
+    pub authority_dealer: ReplicaId,
+    pub is_post_quantum: bool,
+    pub https: Option<&'a Https>,
+}
+
+/// Unstable: like [`join_all`], with all choices.
+#[doc(hidden)]
+pub fn found_locally(deal: Deal, choices: Choices<'_>, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
     deal.refuse_traces()?;
+    let Choices { authority_dealer, is_post_quantum, https } = choices;
     let Deal { directory, committee, mut zones, port_base, primes } = deal;
     let (mut members, mut keys) = (Vec::new(), Vec::new());
     for id in committee.ids() {
@@ -48,13 +66,13 @@ pub fn join_all_with(
             peers: listen.peers.to_string(),
         };
         let own = MemberKeys::generate(&mut OsRng);
-        members.push(Card::new(facts, &own)?);
+        members.push(if is_post_quantum { Card::post_quantum(facts, &own) } else { Card::new(facts, &own) }?);
         keys.push(Arc::new(own));
     }
     if let Some(https) = https {
         https.publish(&mut zones, &members.iter().map(|card| card.link).collect::<Vec<_>>())?;
     }
-    let registry = SecretKey::generate(&mut OsRng);
+    let registry = OwnerKey::generate(is_post_quantum, &mut OsRng);
     let cards: String = members.iter().map(Card::to_string).collect();
     let plan = Plan {
         rules: rules::NEWEST,
@@ -62,7 +80,7 @@ pub fn join_all_with(
         created: clock::now(),
         committee,
         members,
-        registry: registry.public(),
+        registry: RegistryKey::from(&registry).mark(&mut zones).map_err(anyhow::Error::msg)?,
         zones,
         authority_dealer,
     };
@@ -75,7 +93,7 @@ pub fn join_all_with(
     }
     durable::create_dir_all(&directory.join("keys"), 0o777)?;
     durable::create_dir_all(&directory.join("trust"), 0o777)?;
-    keyfile::create(&directory.join("keys/registry.key"), &registry)?;
+    keyfile::create_any(&directory.join("keys/registry.key"), &registry)?;
     let plan = Arc::new(plan);
     let joining = (0..).map(ReplicaId).zip(keys).map(|(id, keys)| Join {
         home: replica_home(&directory, id),
@@ -92,7 +110,11 @@ pub fn join_all_with(
         durable::rename(&replica_home(&directory, id).join(root_share::FILE), &root_share_file(&directory, id))?;
     }
     let first = replica_home(&directory, ReplicaId(0));
-    write_trust(&directory, &Genesis::from_bytes(&fs::read(first.join(GENESIS_FILE))?)?)?;
+    let genesis = Genesis::from_bytes(&fs::read(first.join(GENESIS_FILE))?)?;
+    write_trust(&directory, &genesis)?;
+    if let Some(cluster) = cluster_files::saved(&first, genesis.network())? {
+        cluster_files::save(&directory, &cluster)?;
+    }
     Ok(file::replace(&cluster_file(&directory), &fs::read(cluster_file(&first))?, 0o644)?)
 }
 

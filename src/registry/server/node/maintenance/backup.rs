@@ -33,12 +33,13 @@ use torrens_store::rocks::RocksStore;
 pub(super) const SECRETS_FILE: &str = "secrets.key";
 
 /// Files that the configuration does not name. The root key share belongs offline and is left out.
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     SECRETS_FILE,
     GENESIS_FILE,
     torrens_machine::inheritance::FILE,
     "card",
     "cluster.toml",
+    torrens_client::internal::post_quantum::FILE,
     "trust",
     tls::DIRECTORY,
     tls::localhost::FILE,

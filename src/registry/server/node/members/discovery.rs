@@ -12,7 +12,7 @@ use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use data_encoding::HEXLOWER;
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
@@ -20,11 +20,12 @@ use crate::limits::{JOIN_REQUEST_TIMEOUT, MAX_CONFIGURATION_PROOF, MAX_PEER_HINT
 use crate::node::api::Api;
 use crate::node::process::clock;
 use torrens_client::Cluster;
-use torrens_client::configuration::{PROOF_PATH, ProvenConfiguration};
+use torrens_client::configuration::{ATTESTED_PROOF_PATH, ProvenConfiguration, Rejected};
 use torrens_client::fetch::get_plain;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::internal::{ApprovalKey, Countersignature, is_approved_by};
 use torrens_link::connect::with_fallbacks;
 use torrens_registry::governance::member::check_address;
 use torrens_registry::governance::{Configuration, Member};
@@ -44,6 +45,8 @@ pub(crate) struct MemberQuery {
     /// Seconds since the Unix epoch.
     time: u64,
     signature: String,
+    /// By the member key, in a post-quantum cluster.
+    countersignature: Option<String>,
 }
 
 fn hints_message(network: &Digest, time: u64) -> Digest {
@@ -55,9 +58,13 @@ impl MemberQuery {
         let bytes = HEXLOWER.decode(self.signature.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
         let member = configuration.members.iter().find(|member| member.peer_id.0 == self.member);
         let Some((signature, member)) = bytes.map(Signature::from_bytes).zip(member) else { return false };
-        let first_key = api.membership.founding_key(member).unwrap_or(member.approval_key);
+        let member_key =
+            || configuration.rosters.all.last()?.members.get(configuration.seat_of(member.peer_id)?.index());
+        let key = member_key().copied().or(api.membership.founding_key(member)).unwrap_or(member.approval_key);
+        let countersignature = self.countersignature.as_ref().and_then(|it| BASE64URL_NOPAD.decode(it.as_bytes()).ok());
+        let message = hints_message(&api.network, self.time);
         self.time.abs_diff(clock::now().0 / 1000) <= PEER_HINTS_WINDOW_S
-            && first_key.verify(&hints_message(&api.network, self.time).0, &signature)
+            && is_approved_by(&key, &message, &signature, countersignature.map(Countersignature).as_ref())
     }
 }
 
@@ -99,9 +106,9 @@ impl<'a> Discovery<'a> {
     pub async fn refresh(&mut self) {
         loop {
             let asked = self.apis();
-            let replies = get_all(&asked, PROOF_PATH, MAX_CONFIGURATION_PROOF).await;
+            let replies = get_all(&asked, ATTESTED_PROOF_PATH, MAX_CONFIGURATION_PROOF).await;
             for (_, proof) in replies.iter().filter(|(_, proof)| !self.seen.contains(proof)) {
-                let Ok(proven) = ProvenConfiguration::verify(proof, &self.cluster.heads, self.cluster.network) else {
+                let Ok(proven) = self.verify(proof) else {
                     continue;
                 };
                 if self.newest.as_ref().is_none_or(|known| proven.may_follow(known.configuration())) {
@@ -113,6 +120,12 @@ impl<'a> Discovery<'a> {
                 return;
             }
         }
+    }
+
+    fn verify(&self, proof: &[u8]) -> Result<ProvenConfiguration, Rejected> {
+        let known = self.newest.as_ref().and_then(|newest| newest.configuration().rosters.all.last().cloned());
+        let Cluster { heads, network, .. } = self.cluster;
+        ProvenConfiguration::verify_with(proof, heads, *network, known.or_else(|| self.cluster.roster()).as_ref())
     }
 
     fn apis(&self) -> Vec<String> {
@@ -131,8 +144,12 @@ impl<'a> Discovery<'a> {
     ) -> anyhow::Result<BTreeMap<ReplicaId, String>> {
         let query = member.map_or_else(String::new, |(id, key)| {
             let time = clock::system().0 / 1000;
-            let signature = key.sign(&hints_message(&self.cluster.network, time).0);
-            format!("?member={}&time={time}&signature={}", id.0, HEXLOWER.encode(&signature.to_bytes()))
+            let key = ApprovalKey::online(key, !known.rosters.is_empty());
+            let (signature, countersignature) = key.sign(&hints_message(&self.cluster.network, time));
+            let mut query =
+                format!("?member={}&time={time}&signature={}", id.0, HEXLOWER.encode(&signature.to_bytes()));
+            query.extend(countersignature.map(|it| format!("&countersignature={}", BASE64URL_NOPAD.encode(&it.0))));
+            query
         });
         let mut votes: BTreeMap<ReplicaId, BTreeMap<String, usize>> = BTreeMap::new();
         for (api, reply) in get_all(&self.replied, &format!("/v1/peers{query}"), MAX_PEER_HINTS).await {

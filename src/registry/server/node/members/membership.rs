@@ -27,6 +27,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+use super::cluster_files;
 use super::discovery::Discovery;
 use super::names::Names;
 use crate::config::link_keys::LinkKeys;
@@ -45,11 +46,14 @@ use torrens_client::tls::PresentedKey;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::internal::MemberSecret;
 use torrens_core::time::Timestamp;
 use torrens_link::connect::{AddressBook, with_fallbacks};
+use torrens_link::internal::MemberProofs;
 use torrens_machine::genesis::Genesis;
 use torrens_registry::governance::member::EndorsedKey;
 use torrens_registry::governance::{Configuration, Member};
+use torrens_state::rosters::Roster;
 use torrens_zone::name::Name;
 
 /// The newest proven configuration, in the replica's directory. It is absent until the configuration first changes.
@@ -69,6 +73,8 @@ pub(crate) struct Membership {
     pub local_peers: BTreeMap<ReplicaId, String>,
     /// The IP addresses on the founders' cards, by peer id. Only `cluster.toml` has them.
     founder_ips: Vec<IpAddr>,
+    /// The post-quantum cluster file in the directory, or else `cluster.toml`.
+    anchor: Option<Cluster>,
     pub keys: OwnKeys,
     pub names: Names,
     /// What the API presents to clients that pin the link key.
@@ -94,6 +100,7 @@ pub(crate) struct Active {
 /// Finds the keys that a configuration lists for this replica.
 pub(crate) struct OwnKeys {
     identity: SecretKey,
+    pub member: Arc<MemberSecret>,
     pub links: LinkKeys,
     pub shares: ShareDirectory,
 }
@@ -101,7 +108,8 @@ pub(crate) struct OwnKeys {
 impl OwnKeys {
     pub fn new(home: &Path, secrets: &SecretBundle, network: Digest) -> Self {
         let (identity, links) = (SecretKey::from_seed(&secrets.identity.seed()), LinkKeys::new(home, secrets));
-        Self { shares: ShareDirectory::new(home, &identity, network), identity, links }
+        let member = Arc::new(MemberSecret::of(&identity));
+        Self { shares: ShareDirectory::new(home, &identity, network), identity, member, links }
     }
 
     /// From `secrets.key`, or from the share store after an epoch change.
@@ -179,20 +187,27 @@ impl Active {
 
 impl Membership {
     /// Also returns the ACME nonces, whose keys follow the link keys.
-    pub fn load(home: &Path, config: &ReplicaConfig, secrets: &SecretBundle, genesis: &Arc<Genesis>) -> (Self, Nonces) {
+    pub fn load(
+        home: &Path,
+        config: &ReplicaConfig,
+        secrets: &SecretBundle,
+        genesis: &Arc<Genesis>,
+    ) -> anyhow::Result<(Self, Nonces)> {
         let network = genesis.network();
+        let post_quantum = cluster_files::saved(home, network)?;
         let (me, keys) = (config.id, OwnKeys::new(home, secrets, network));
         let active = Active::logged(saved_configuration(home, genesis), me, &keys);
         let (index, holders) = active.nonce_holders(me);
         let nonces = Nonces::new(index, &active.link_key, &holders);
-        let founders = Cluster::load(&cluster_file(home)).map(|cluster| cluster.replicas).unwrap_or_default();
+        let original = Cluster::load(&cluster_file(home)).ok();
         let membership = Self {
             me,
             genesis: Arc::clone(genesis),
             network,
             home: home.into(),
             local_peers: config.peers.clone(),
-            founder_ips: founders.iter().map(|founder| founder.dns.ip()).collect(),
+            founder_ips: original.iter().flat_map(|it| &it.replicas).map(|founder| founder.dns.ip()).collect(),
+            anchor: post_quantum.or(original),
             keys,
             names: Names::load(me, home, genesis),
             api_key: Arc::new(PresentedKey::new(&active.link_key)),
@@ -200,17 +215,38 @@ impl Membership {
             active: watch::Sender::new(Arc::new(active)),
             is_unsaved: AtomicBool::new(false),
         };
-        (membership, nonces)
+        // A crash may have come between the two files.
+        membership.active().proven.iter().for_each(|proven| _ = membership.save_cluster_file(proven));
+        Ok((membership, nonces))
     }
 
     pub fn active(&self) -> Arc<Active> {
         self.active.borrow().clone()
     }
 
-    /// Empty if this replica is not a peer itself, because the others would refuse it.
+    /// The newest roster that this replica knows.
+    fn roster(&self) -> Option<Roster> {
+        self.active().configuration.rosters.all.last().cloned().or_else(|| self.anchor.as_ref()?.roster())
+    }
+
+    /// The post-quantum cluster file of the current members.
+    pub fn post_quantum_file(&self) -> Option<Cluster> {
+        self.anchor.as_ref()?.with_last_roster(&self.active().configuration.rosters)
+    }
+
+    /// Saves the first post-quantum cluster file that this replica learns.
+    fn save_cluster_file(&self, proven: &ProvenConfiguration) -> anyhow::Result<()> {
+        let is_saved = cluster_files::trusted_file(&self.home) != cluster_file(&self.home);
+        let cluster = self.anchor.as_ref().filter(|_| !is_saved).and_then(|anchor| proven.post_quantum_file(anchor));
+        cluster.map_or(Ok(()), |cluster| cluster_files::save(&self.home, &cluster))
+    }
+
+    /// Empty if this replica is not a peer itself, because the others would refuse it. Also if it has a post-quantum cluster
+    /// file but no such configuration yet, because it could not authenticate its peers.
     pub fn endpoints(&self) -> BTreeMap<ReplicaId, Endpoint> {
         let active = self.active();
-        let is_peer = active.configuration.peer(self.me).is_some();
+        let lacks_roster = active.configuration.rosters.is_empty() && self.roster().is_some();
+        let is_peer = active.configuration.peer(self.me).is_some() && !lacks_roster;
         let others = active.configuration.peers().filter(|peer| is_peer && peer.peer_id != self.me);
         let endpoints = others.map(|peer| {
             let ip = peer.service.map(|dns| dns.ip()).or_else(|| self.founder_ips.get(peer.peer_id.index()).copied());
@@ -240,7 +276,8 @@ impl Membership {
 
     /// Verifies a proof, and saves and activates its configuration if that is newer. Blocks.
     fn adopt(&self, proof: &[u8], mesh: &MeshHandle) {
-        let proven = match ProvenConfiguration::verify(proof, &self.genesis.heads.key(), self.network) {
+        let key = self.genesis.heads.key();
+        let proven = match ProvenConfiguration::verify_with(proof, &key, self.network, self.roster().as_ref()) {
             Ok(proven) if proven.may_follow(&self.active().configuration) => proven,
             Ok(_) => return,
             Err(error) => return tracing::debug!(%error, "ignoring a configuration"),
@@ -257,6 +294,7 @@ impl Membership {
     /// Commands and backups read the member's seat and keys from the file, so a failed write is repeated. Blocks.
     fn save(&self, proven: &ProvenConfiguration) {
         let saved = file::replace(&self.home.join(CONFIGURATION_FILE), proven.as_bytes(), 0o644);
+        let saved = saved.map_err(anyhow::Error::from).and_then(|()| self.save_cluster_file(proven));
         let had_failed = self.is_unsaved.swap(saved.is_err(), Ordering::Relaxed);
         if let Some(error) = saved.err().filter(|_| !had_failed) {
             tracing::warn!(%error, "cannot save the cluster's configuration; retrying");
@@ -311,7 +349,14 @@ impl Membership {
             mesh.announce(Announcement { revision: proven.revision(), proof: proven.as_bytes().into() });
         }
         self.names.label(&active.configuration, mesh);
-        mesh.reroute(&active.link_key, self.endpoints());
+        let proofs = active.configuration.rosters.all.last().map(|roster| {
+            let peer_ids = active.configuration.members.iter().map(|member| member.peer_id);
+            MemberProofs {
+                own: Arc::clone(&self.keys.member),
+                required: peer_ids.zip(roster.members.clone()).collect(),
+            }
+        });
+        mesh.reroute_with_proofs(&active.link_key, self.endpoints(), proofs);
     }
 }
 
@@ -360,7 +405,7 @@ pub(crate) async fn follow(api: Arc<Api>) {
 /// Asks the members' APIs for a newer configuration while the replica has no link. Nobody announces one to a replica that was
 /// removed while it was down, or that the others cannot dial.
 async fn ask_while_unlinked(api: Arc<Api>, proofs: mpsc::Sender<Vec<u8>>) {
-    let Ok(cluster) = Cluster::load(&cluster_file(&api.membership.home)) else { return };
+    let Ok(cluster) = Cluster::load(&cluster_files::trusted_file(&api.membership.home)) else { return };
     let mut discovery = Discovery::new(&cluster, &[], api.membership.active().proven.clone());
     loop {
         sleep(UNLINKED_POLL).await;
@@ -418,7 +463,10 @@ async fn add_revision(State(api): State<Arc<Api>>, request: Request, next: Next)
 
 /// The configuration that the replica in `home` last followed, with its proof unless it is that of the genesis.
 pub(crate) fn saved_configuration(home: &Path, genesis: &Genesis) -> (Configuration, Option<ProvenConfiguration>) {
-    let proven = ProvenConfiguration::load(&home.join(CONFIGURATION_FILE), &genesis.heads.key(), genesis.network());
+    let (key, network) = (genesis.heads.key(), genesis.network());
+    // A replica with a damaged cluster file does not start.
+    let roster = cluster_files::saved(home, network).ok().flatten().and_then(|cluster| cluster.roster());
+    let proven = ProvenConfiguration::load_with(&home.join(CONFIGURATION_FILE), &key, network, roster.as_ref());
     (proven.as_ref().map_or_else(|| genesis.configuration(), |proven| proven.configuration().clone()), proven)
 }
 

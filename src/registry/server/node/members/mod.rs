@@ -1,5 +1,6 @@
 //! Follows the cluster's membership, and prepares members that join or rejoin.
 
+pub(crate) mod cluster_files;
 pub(crate) mod discovery;
 pub(crate) mod founders;
 pub(crate) mod lockout;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::discovery::Discovery;
 use super::membership::CONFIGURATION_FILE;
-use super::origin;
+use super::{cluster_files, origin};
 use crate::config::lock::Passphrase;
 use crate::config::{ReplicaFile, SecretBundle, file, member};
 use crate::limits::{JOIN_POLL, JOIN_REPORT, STORE_RESUME_ROOM};
@@ -30,6 +30,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
+use torrens_registry::governance::epochs::MemberCard;
 use torrens_registry::governance::{Member, Membership};
 use torrens_store::internal::{Origin, create_database};
 use torrens_store::rocks::has_room_to_resume;
@@ -73,6 +74,7 @@ impl Newcomer<'_> {
         let stored = self.check_directory(&card)?;
         let keys = (!self.home.join("replica.toml").exists()).then(|| self.member_keys(&card)).transpose()?;
         let (proven, me, discovery) = self.wait_for_listing(&card).await?;
+        cluster_files::adopt(self.home, self.cluster, &proven)?;
         (self.tell)(&format!("the cluster lists this card with peer id {}", me.0));
         let genesis = match stored {
             Some(genesis) => genesis,
@@ -108,7 +110,8 @@ impl Newcomer<'_> {
             create_store(&ReplicaFile::read(&path)?.config.data, &genesis)?;
             durable::create_dir_all(&self.home.join("trust"), 0o777)?;
             write_trust(self.home, &genesis)?;
-            write_clients_file(self.home, self.cluster_text)?;
+            let text = cluster_files::original(self.cluster, self.cluster_text, &genesis, &discovery.replied).await?;
+            write_clients_file(self.home, &text)?;
         }
         clean_up(self.home)?;
         Ok(me)
@@ -137,13 +140,15 @@ impl Newcomer<'_> {
 
     /// Returns the configuration, the peer id in it, and the members that replied.
     async fn wait_for_listing(&self, card: &Card) -> anyhow::Result<(ProvenConfiguration, ReplicaId, Discovery<'_>)> {
-        let (key, network) = (&self.cluster.heads, self.cluster.network);
-        let newest = ProvenConfiguration::load(&self.home.join(CONFIGURATION_FILE), key, network);
+        let newest = ProvenConfiguration::load_for(&self.home.join(CONFIGURATION_FILE), self.cluster);
         let mut reported = None::<Instant>;
         let own_id = ReplicaFile::read(&self.home.join("replica.toml")).ok().map(|file| file.config.id);
         // A member can replace all three keys of its card.
         let admitted = own_id.filter(|id| newest.as_ref().is_some_and(|it| it.configuration().seat_of(*id).is_some()));
-        let is_own = |peer: &&Member| peer.uses(&card.identity) || Some(peer.peer_id) == admitted;
+        let member_key = Card::member_key(&card.to_string());
+        let is_own = |peer: &&Member| {
+            peer.uses(&card.identity) || Some(peer.approval_key) == member_key || Some(peer.peer_id) == admitted
+        };
         let mut discovery = Discovery::new(self.cluster, self.from, newest);
         loop {
             discovery.refresh().await;

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::discovery::Discovery;
 use super::membership::{CONFIGURATION_FILE, OwnKeys};
 use super::newcomer::{replace_config, stored_genesis};
-use super::origin;
+use super::{cluster_files, origin};
 use crate::config::{ReplicaFile, SecretBundle, file};
 use crate::node::founding::ceremony::{cluster_file, replica_config, write_clients_file, write_trust};
 use crate::node::founding::join::listen_table;
@@ -24,6 +24,7 @@ use torrens_ceremony::card::Facts;
 use torrens_client::Cluster;
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_core::committee::ReplicaId;
+use torrens_core::internal::MemberSecret;
 use torrens_driver::shares::ShareStore;
 use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
@@ -60,7 +61,7 @@ impl Rejoiner<'_> {
     pub async fn prepare(&self) -> anyhow::Result<Restored> {
         let (home, network) = (self.home, self.cluster.network);
         let (stored, settings) = (stored_genesis(home, network)?, self.read_settings()?);
-        let saved = ProvenConfiguration::load(&home.join(CONFIGURATION_FILE), &self.cluster.heads, network);
+        let saved = ProvenConfiguration::load_for(&home.join(CONFIGURATION_FILE), self.cluster);
         let mut discovery = Discovery::new(self.cluster, self.from, saved);
         (self.progress)("asking the members for the current configuration");
         discovery.refresh().await;
@@ -76,6 +77,7 @@ impl Rejoiner<'_> {
         };
         let created = durable::create_dir_all(home, 0o700);
         created.with_context(|| format!("cannot create {}", home.display()))?;
+        cluster_files::adopt(home, self.cluster, proven)?;
         let genesis = match stored {
             Some(genesis) => genesis,
             None => {
@@ -88,7 +90,7 @@ impl Rejoiner<'_> {
             replace_config(&home.join("replica.toml"), settings)?;
         }
         let epoch = proven.configuration().epoch;
-        self.write_files(&genesis, proven)?;
+        self.write_files(&genesis, proven, &discovery.replied).await?;
         Ok(Restored { seat, epoch, request: self.request(member, epoch)?, has_default_settings })
     }
 
@@ -120,7 +122,12 @@ impl Rejoiner<'_> {
         Ok(ReplicaFile { listen, ..config.into() })
     }
 
-    fn write_files(&self, genesis: &Genesis, proven: &ProvenConfiguration) -> anyhow::Result<()> {
+    async fn write_files(
+        &self,
+        genesis: &Genesis,
+        proven: &ProvenConfiguration,
+        apis: &[String],
+    ) -> anyhow::Result<()> {
         file::replace(&self.home.join(CONFIGURATION_FILE), proven.as_bytes(), 0o644)?;
         let data = ReplicaFile::read(&self.home.join("replica.toml"))?.config.data;
         if !data.exists() {
@@ -130,7 +137,10 @@ impl Rejoiner<'_> {
         if !cluster_file(self.home).exists() {
             durable::create_dir_all(&self.home.join("trust"), 0o777)?;
             write_trust(self.home, genesis)?;
-            write_clients_file(self.home, self.cluster_text)?;
+            write_clients_file(
+                self.home,
+                &cluster_files::original(self.cluster, self.cluster_text, genesis, apis).await?,
+            )?;
         }
         Ok(())
     }
@@ -175,7 +185,11 @@ pub(crate) fn own_member<'a>(
     let seat = configuration.seat_of(id);
     let member = seat.map(|seat| (seat, &configuration.members[seat.index()]));
     // Peer ids are used again, long after their member has left.
-    member.filter(|(_, member)| member.founding_seat().is_some() == is_founder).ok_or_else(|| {
+    let is_own = |(seat, member): &(ReplicaId, &Member)| match configuration.rosters.all.last() {
+        Some(roster) => roster.members.get(seat.index()) == Some(&MemberSecret::of(&secrets.identity).identity()),
+        None => member.founding_seat().is_some() == is_founder,
+    };
+    member.filter(is_own).ok_or_else(|| {
         anyhow!(
             "this secrets.key belongs to no member of the cluster {} in epoch {}. A member that was removed or replaced \
              needs a new card from `torrens operator new`",

@@ -22,6 +22,7 @@ use crate::node::monitor::jobs::Jobs;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::merkle::Proof;
 use torrens_core::rows::Table;
+use torrens_driver::internal::attestations;
 use torrens_driver::shell::Shell;
 use torrens_machine::admission::Submission;
 use torrens_machine::host::{Absence, Effect, NotVotedFor, RegistryHost, RegistryReplica, Replica};
@@ -38,11 +39,14 @@ use torrens_runtime::core_thread::{self, CoreError, CoreResult, CoreThread, Proc
 use torrens_runtime::internal::DecisionMarker;
 use torrens_runtime::pace::Load;
 use torrens_state::decision;
+use torrens_state::rosters::Attestations;
 use torrens_zone::master::ZoneFile;
 use torrens_zone::view::View;
 
 pub type Input = core_thread::Input<Request>;
 pub type CoreHandle = core_thread::CoreHandle<Request>;
+
+type Proven = (SignedHead, Vec<Proof>, Option<Attestations>);
 
 /// What the other threads ask of the replica.
 pub enum Request {
@@ -52,7 +56,7 @@ pub enum Request {
     /// For `Replica::make_statement`. The sender repeats it until the snapshot shows it.
     Statement(Box<Statement>),
     /// For `Replica::prove`.
-    Prove(Vec<(Table, Vec<u8>)>, oneshot::Sender<Option<(SignedHead, Vec<Proof>)>>),
+    Prove(Vec<(Table, Vec<u8>)>, oneshot::Sender<Option<Proven>>),
     RecoveryReport(oneshot::Sender<decision::Report>),
     Decision(Box<decision::Submission>, oneshot::Sender<Result<(), decision::Refusal>>),
 }
@@ -129,7 +133,10 @@ impl Process for RegistryProcess {
             // After a pause, the next replica inherits the zone and votes for it.
             Request::Transferred(file, reply) => drop(reply.send(replica.transferred(*file))),
             // Proofs are under a state root that a quorum has signed.
-            Request::Prove(keys, reply) => drop(reply.send(contain(|| replica.prove(&keys)).flatten())),
+            Request::Prove(keys, reply) => {
+                let attest = |(signed, proofs): (SignedHead, _)| (signed, proofs, attestations(replica, &signed.head));
+                drop(reply.send(contain(|| replica.prove(&keys)).flatten().map(attest)));
+            }
             Request::Statement(_) | Request::RecoveryReport(_) | Request::Decision(..) => {}
         }
     }

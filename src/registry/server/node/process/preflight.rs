@@ -50,6 +50,8 @@ fn results(home: &Path, keys: &Path, settings: &ReplicaFile, secrets: &SecretBun
         results.push(loaded(file::read_secret(&home.join("secrets.key"))));
     }
     results.push(loaded(Cluster::load(&cluster_file(home))));
+    let trusted = crate::node::members::cluster_files::trusted_file(home);
+    results.extend((trusted != cluster_file(home)).then(|| loaded(Cluster::load(&trusted))));
     if let Some(tls) = &config.dns_encrypted {
         results
             .push(loaded(CertificateFiles { chain: tls.certificate.clone(), key: tls.key.clone() }.load(&provider())));

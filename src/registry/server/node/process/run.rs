@@ -206,7 +206,7 @@ async fn serve(
     startup::check_keys(home, config, &secrets, &genesis)?;
     let updates = Updates::default();
     let settings = Arc::new(dns_settings(config, &genesis, &updates)?);
-    let (membership, nonces) = Membership::load(home, config, &secrets, &genesis);
+    let (membership, nonces) = Membership::load(home, config, &secrets, &genesis)?;
     let owners = Arc::new(server_config_presenting(Arc::clone(&membership.api_key)));
     let shares = ShareDirectory::new(home, &secrets.identity, network);
     let jobs = Arc::new(Jobs::default());
@@ -268,7 +268,14 @@ async fn serve(
             acme: Arc::clone(&acme_requests),
             proxies: config.http.proxies.clone(),
         };
-        served.spawn(http::serve_on(listeners.http.listen()?, front, http::Tls { owners, others }, entry));
+        let prover = http::Prover { network, secret: Arc::clone(&membership.keys.member) };
+        served.spawn(http::serve_on(
+            listeners.http.listen()?,
+            front,
+            http::Tls { owners, others },
+            entry,
+            Some(prover),
+        ));
     }
     tracing::info!(peer_id = config.id.0, cluster = fingerprint.as_deref(), dns = %listen.dns, "starting");
     let manager = ServiceManager::of_environment();

@@ -14,6 +14,7 @@ use super::manifest::entry_path;
 use super::{SECRETS_FILE, ensure_state, referenced_files};
 use crate::config::{ReplicaConfig, SecretBundle, link_keys, shares};
 use crate::node::founding::ceremony::{GENESIS_FILE, cluster_file};
+use crate::node::members::cluster_files;
 use crate::node::process::startup::check_keys;
 use torrens_client::Cluster;
 use torrens_driver::untuned;
@@ -90,6 +91,7 @@ pub fn inspect(backup: &Path, bar: &ProgressBar) -> anyhow::Result<Inspection> {
     ensure!(!file.exists() || fs::read(&file)? == stored, "{} does not match the database", file.display());
     let genesis = Genesis::from_bytes(&stored)?;
     store.reader().check_network(genesis.network())?;
+    cluster_files::saved(backup, genesis.network())?;
     let keys = keys(backup, &config, &genesis)?;
     let mut report = |reading| {
         if let Reading::Rows { read, .. } = reading {

@@ -191,7 +191,7 @@ async fn newest_configuration(
 ) -> anyhow::Result<Configuration> {
     let cluster = client.anchor();
     let places = || backups.0.iter().map(|(path, _)| path.as_path()).chain([home]);
-    let load = |path: &Path| ProvenConfiguration::load(&path.join(CONFIGURATION_FILE), &cluster.heads, cluster.network);
+    let load = |path: &Path| ProvenConfiguration::load_for(&path.join(CONFIGURATION_FILE), cluster);
     let saved = places().filter_map(load).max_by_key(|it| (it.configuration().epoch, it.revision()));
     let mut discovery = Discovery::new(cluster, from, saved);
     discovery.refresh().await;

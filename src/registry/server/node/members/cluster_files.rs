@@ -1,0 +1,72 @@
+//! The two cluster files in the directory of a post-quantum cluster's replica.
+//!
+//! The replica trusts the post-quantum one, and never replaces it. It keeps `cluster.toml` for released clients.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use axum::http::StatusCode;
+
+use crate::config::file;
+use crate::limits::{JOIN_REQUEST_TIMEOUT, MAX_CLUSTER_FILE};
+use crate::node::founding::ceremony::cluster_file;
+use torrens_client::Cluster;
+use torrens_client::configuration::ProvenConfiguration;
+use torrens_client::fetch::get_plain;
+use torrens_client::input::InputError;
+use torrens_client::internal::post_quantum::FILE;
+use torrens_core::crypto::digest::Digest;
+use torrens_machine::genesis::Genesis;
+
+/// The file that commands for the replica in `home` must use.
+pub fn trusted_file(home: &Path) -> PathBuf {
+    Some(home.join(FILE)).filter(|file| file.symlink_metadata().is_ok()).unwrap_or_else(|| cluster_file(home))
+}
+
+pub(crate) fn saved(home: &Path, network: Digest) -> Result<Option<Cluster>, InputError> {
+    Cluster::load_post_quantum(&home.join(FILE), network)
+}
+
+pub(crate) fn save(home: &Path, cluster: &Cluster) -> anyhow::Result<()> {
+    // Relying parties may get the directory `trust` alone.
+    for directory in [&home.join("trust"), home].into_iter().filter(|it| it.exists()) {
+        file::replace(&directory.join(FILE), cluster.to_toml().as_bytes(), 0o644)?;
+    }
+    Ok(())
+}
+
+/// For a member that sets up its directory: saves `cluster` if it is post-quantum, and refuses a weaker file than the cluster has.
+pub(crate) fn adopt(home: &Path, cluster: &Cluster, proven: &ProvenConfiguration) -> anyhow::Result<()> {
+    ensure!(
+        cluster.is_post_quantum() || proven.configuration().rosters.is_empty(),
+        "this cluster is post-quantum: download /{FILE} from any replica, and pass it with its --fingerprint"
+    );
+    let is_saved =
+        !cluster.is_post_quantum() || saved(home, cluster.network).is_ok_and(|it| it.as_ref() == Some(cluster));
+    if is_saved { Ok(()) } else { save(home, cluster) }
+}
+
+/// The text of `cluster.toml`. That is `text`, unless the member was given the post-quantum file.
+pub(crate) async fn original(
+    cluster: &Cluster,
+    text: &str,
+    genesis: &Genesis,
+    apis: &[String],
+) -> anyhow::Result<String> {
+    let mut found = (!cluster.is_post_quantum()).then(|| text.to_owned());
+    let is_original = |original: Cluster| {
+        original.network == cluster.network
+            && original.signers == original.committee.everybody()
+            && original.replicas.iter().map(|founder| &founder.identity).eq(&genesis.identities)
+    };
+    for api in apis {
+        if found.is_none()
+            && let Ok((StatusCode::OK, body)) =
+                get_plain(api, "/cluster.toml", MAX_CLUSTER_FILE, JOIN_REQUEST_TIMEOUT).await
+        {
+            let text = String::from_utf8(body.into()).ok();
+            found = text.filter(|text| Cluster::read(text, Path::new(api)).is_ok_and(is_original));
+        }
+    }
+    found.context("no member serves the founders' cluster.toml: pass a current API address with --from HOST:PORT")
+}
