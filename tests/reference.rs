@@ -75,7 +75,8 @@ fn python_client_works_and_replies_match_openapi() {
 
 #[test]
 fn the_python_verifier_accepts_the_receipt_vectors_and_rejects_doctored_ones() {
-    Run::of(unittest("receipts.Vectors").env("TORRENS", env!("CARGO_BIN_EXE_torrens"))).ok();
+    Run::of(unittest("receipts.Vectors").arg("receipts.PostQuantum").env("TORRENS", env!("CARGO_BIN_EXE_torrens")))
+        .ok();
 }
 
 #[test]

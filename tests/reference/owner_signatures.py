@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from receipts import VECTORS, Case
 from verify_owner_signatures import KeySet, Kind, Parties, Quorum, Tag
-from verify_receipt import InvalidError, Json, decode, hash_parts, verify, wire
+from verify_receipt import InvalidError, Json, decode, hash_parts, post_quantum_identity, verify, wire
 
 TITLE = "alice.names.example."
 DEEDS = int(os.environ.get("TORRENS_DEEDS", "150"))
@@ -98,7 +98,7 @@ class PostQuantumSigner:
         self.software = ed25519.Ed25519PrivateKey.from_private_bytes(curve_seed)
         self.ml_dsa = mldsa.MLDSA65PrivateKey.from_seed_bytes(ml_dsa_seed)
         self.pair = self.software.public_key().public_bytes_raw(), self.ml_dsa.public_key().public_bytes_raw()
-        self.key = reference.post_quantum_identity(*self.pair)
+        self.key = post_quantum_identity(*self.pair)
 
     def sign(self, message: bytes, fault: str) -> tuple[bytes, bytes]:
         signer = PostQuantumSigner(bytes(32)) if fault == "other-pair" else self

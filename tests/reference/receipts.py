@@ -20,7 +20,18 @@ from pathlib import Path
 from typing import Any
 
 from py_ecc.bls.g2_primitives import G2_to_signature
-from verify_receipt import InvalidError, Json, NotCoveredError, Reader, decode, hash_g2, hash_parts, verify, wire
+from verify_receipt import (
+    InvalidError,
+    Json,
+    NotCoveredError,
+    Reader,
+    decode,
+    fingerprint,
+    hash_g2,
+    hash_parts,
+    verify,
+    wire,
+)
 
 VECTORS = Path(__file__).resolve().with_name("vectors")
 Location = tuple[str | int, ...]
@@ -148,6 +159,47 @@ class Vectors(Case):
                 self.assertRaisesRegex(InvalidError, problem, verify, text, self.cluster)
                 (self.directory / "doctored").write_text(text)
                 self.torrens("verify doctored", status=1)
+
+
+class PostQuantum(Case):
+    """A migrated cluster that has replaced a member. `first` and `second` are its rosters."""
+
+    DIRECTORY = VECTORS / "post-quantum"
+
+    def check(self, file: str, text: str, problem: str | None) -> None:
+        self.use(self.DIRECTORY / file)
+        (self.directory / "receipt").write_text(text)
+        self.torrens("verify receipt", status=int(problem is not None))
+        if problem is None:
+            self.assertTrue(verify(text, self.cluster)["title"]["published"])
+        else:
+            self.assertRaisesRegex(InvalidError, problem, verify, text, self.cluster)
+
+    def test_a_file_verifies_the_receipts_of_its_roster_and_of_later_ones(self) -> None:
+        for file, receipt, problem in [
+            ("first", "first", None),
+            ("first", "second", None),
+            ("second", "second", None),
+            ("second", "first", "no roster"),
+            ("first", "curves", "lacks the ML-DSA"),
+        ]:
+            with self.subTest(file=file, receipt=receipt):
+                self.check(f"{file}.toml", (self.DIRECTORY / f"{receipt}.receipt").read_text(), problem)
+
+    def test_both_verifiers_check_each_endorsement_and_attestation(self) -> None:
+        receipt = json.loads((self.DIRECTORY / "second.receipt").read_text())
+        head = decode(receipt["head"])
+        # Three of each end the head. Each has about 5,300 bytes.
+        for at in range(len(head) - 6 * 5200, len(head), 2600):
+            with self.subTest(at):
+                wrong = base64.b64encode(head[:at] + bytes([head[at] ^ 1]) + head[at + 1 :]).decode()
+                self.check("first.toml", edited(receipt, ("head",), wrong), "not the member's|is invalid")
+
+    def test_both_programs_compute_the_same_fingerprint(self) -> None:
+        for file in self.DIRECTORY.glob("*.toml"):
+            self.use(file)
+            shown = json.loads(self.torrens("--json trust show"))["full_fingerprint"]
+            self.assertEqual(re.sub("[ /]", "", shown), fingerprint(file.read_bytes()))
 
 
 class Live(Case):

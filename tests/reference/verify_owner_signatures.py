@@ -9,7 +9,6 @@ ENDORSEMENTS_FILE is a reply to /v1/titles/{name}/endorsements.
 
 import base64
 import contextlib
-import functools
 import hashlib
 import itertools
 import json
@@ -26,13 +25,26 @@ import verify_receipt
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, utils
 from cryptography.hazmat.primitives.hashes import SHA256
-from verify_receipt import InvalidError, Json, Reader, decode, hash_parts, require, unique_fields, wire
+from verify_receipt import (
+    FIELD,
+    ML_DSA_KEY,
+    ML_DSA_SIGNATURE,
+    InvalidError,
+    Json,
+    Reader,
+    decode,
+    decompress,
+    hash_parts,
+    is_post_quantum,
+    post_quantum_identity,
+    require,
+    unique_fields,
+    wire,
+)
 
 SEVERAL, HARDWARE = b"torrens: signed by several keys ", b"torrens: signed by hardware keys"
 MAX_OPERATION, MAX_SIGNERS, MARK_BITS = 73_728, 8, 8
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
-POST_QUANTUM_PREFIX, ML_DSA_KEY, ML_DSA_SIGNATURE = b"\x3d\x0b\xf5", 1952, 3309
-FIELD = 2**255 - 19
 TXT, SSHFP, TLSA = 16, 44, 52
 PIN_PREFIX = "torrens-signed-pin:"
 
@@ -212,29 +224,11 @@ def read_mark(sets: list[KeySet], is_bare: bool) -> Claim:
     return Claim(parties_of(sets), parties_of(named), kind)
 
 
-@functools.lru_cache
-def decompress(point: bytes) -> tuple[int, int] | None:
-    """Returns x^2 and y, if the bytes are a point of edwards25519."""
-    y = int.from_bytes(point, "little") % 2**255 % FIELD
-    xx = (y * y - 1) * pow(1 - 121665 * pow(121666, -1, FIELD) * y * y, -1, FIELD) % FIELD
-    return (xx, y) if pow(xx, FIELD // 2, FIELD) in (0, 1) else None
-
-
 def is_usable(point: bytes) -> bool:
     """Whether the bytes encode a point of edwards25519 that does not have small order."""
     xx, y = decompress(point) or (0, 0)
     # Orders 1 and 2 have x = 0, order 4 has y = 0, and order 8 has x^2 = -y^2.
     return xx * y * (xx + y * y) % FIELD != 0
-
-
-def is_post_quantum(key: bytes) -> bool:
-    return key.startswith(POST_QUANTUM_PREFIX) and not decompress(key)
-
-
-def post_quantum_identity(curve_key: bytes, ml_dsa_key: bytes) -> bytes:
-    pair = hash_parts("post-quantum key", curve_key, ml_dsa_key)
-    digests = (hash_parts("post-quantum identity", pair, i.to_bytes(8)) for i in itertools.count())
-    return next(filter(is_post_quantum, (POST_QUANTUM_PREFIX + digest[:29] for digest in digests)))
 
 
 def identity(point: bytes) -> bytes:

@@ -1,6 +1,8 @@
 """Verifies a receipt for a title and its records, as docs/reference/receipts.md specifies.
 
-Usage: verify_receipt.py CLUSTER_FILE RECEIPT_FILE
+Usage: verify_receipt.py CLUSTER_FILE RECEIPT_FILE [FINGERPRINT]
+
+FINGERPRINT is that of a post-quantum cluster file, which is then checked too.
 """
 
 import base64
@@ -17,6 +19,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from blake3 import blake3
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric import mldsa
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms
 from py_ecc.bls.constants import G2_COFACTOR
 from py_ecc.bls.point_compression import decompress_G1, decompress_G2
@@ -29,6 +33,9 @@ T = TypeVar("T")
 Json = dict[str, Any]
 META, TITLE, PROTECTION, TERM = 0, 1, 16, 19
 TREE_DEPTH = 14
+POST_QUANTUM_PREFIX, ML_DSA_KEY, ML_DSA_SIGNATURE = b"\x3d\x0b\xf5", 1952, 3309
+FIELD = 2**255 - 19
+Attestations = list[tuple[int, bytes]]
 
 
 class InvalidError(Exception):
@@ -77,6 +84,9 @@ class Reader:
     def rrset(self) -> Json:
         return {"type": self.integer(), "ttl": self.integer(), "rdata": [it.hex() for it in self.list_of(self.string)]}
 
+    def attestations(self) -> Attestations:
+        return self.list_of(lambda: (self.take(1)[0], self.string()))
+
     def end(self) -> None:
         require(not self.rest, "a value has trailing bytes")
 
@@ -117,6 +127,82 @@ def verify_signature(key: bytes, digest: bytes, signature: bytes) -> None:
     require(final_exponentiate(left * right) == optimized_bls12_381_FQ12.one(), "not signed by this cluster")
 
 
+@functools.lru_cache
+def decompress(point: bytes) -> tuple[int, int] | None:
+    """Returns x^2 and y, if the bytes are a point of edwards25519."""
+    y = int.from_bytes(point, "little") % 2**255 % FIELD
+    xx = (y * y - 1) * pow(1 - 121665 * pow(121666, -1, FIELD) * y * y, -1, FIELD) % FIELD
+    return (xx, y) if pow(xx, FIELD // 2, FIELD) in (0, 1) else None
+
+
+def is_post_quantum(key: bytes) -> bool:
+    return key.startswith(POST_QUANTUM_PREFIX) and not decompress(key)
+
+
+def post_quantum_identity(curve_key: bytes, ml_dsa_key: bytes) -> bytes:
+    pair = hash_parts("post-quantum key", curve_key, ml_dsa_key)
+    digests = (hash_parts("post-quantum identity", pair, i.to_bytes(8)) for i in itertools.count())
+    return next(filter(is_post_quantum, (POST_QUANTUM_PREFIX + digest[:29] for digest in digests)))
+
+
+class Roster:
+    def __init__(self, network: bytes, encoded: bytes) -> None:
+        reader = Reader(encoded)
+        self.digest, self.since = hash_parts("roster", network, encoded), reader.integer()
+        if reader.integer():
+            raise NotCoveredError("a failure structure with weights or classes")
+        count, self.faults = reader.take(2)
+        self.members = reader.list_of(lambda: reader.take(32))
+        reader.end()
+        require(count == len(self.members), "a roster has the wrong size")
+
+    def verify_quorum(self, message: bytes, attestations: Attestations) -> None:
+        seats = [seat for seat, _ in attestations]
+        require(seats == sorted(set(seats)) and len(seats) >= len(self.members) - self.faults, "no quorum has signed")
+        for seat, data in attestations:
+            reader, identity = Reader(data), self.members[seat]
+            curve_key, key, signature = reader.take(32), reader.take(ML_DSA_KEY), reader.take(ML_DSA_SIGNATURE)
+            reader.end()
+            require(post_quantum_identity(curve_key, key) == identity, "a key is not the member's")
+            try:
+                public = mldsa.MLDSA65PublicKey.from_public_bytes(key)
+                public.verify(signature, hash_parts("member signature", identity, message))
+            except InvalidSignature as error:
+                raise InvalidError("an ML-DSA signature is invalid") from error
+
+
+def identities(cluster: Json) -> list[bytes]:
+    return [decode(replica["identity"].removeprefix("ed25519:")) for replica in cluster["replica"]]
+
+
+def verify_attestations(reader: Reader, head: bytes, epoch: int, cluster: Json) -> None:
+    """Reads the end of an attested head, and verifies it if the cluster file is post-quantum."""
+    chain, attestations = reader.list_of(lambda: (reader.string(), reader.attestations())), reader.attestations()
+    network, members = bytes.fromhex(cluster["network"]), identities(cluster)
+    if not any(map(is_post_quantum, members)):
+        return
+    if "faults" not in cluster:
+        raise NotCoveredError("a failure structure with weights or classes")
+    trusted = bytes([0, len(members), cluster["faults"], len(members)]) + b"".join(members)
+    rosters: list[Roster] = []
+    for encoded, endorsement in chain:
+        if rosters:
+            message = hash_parts("next roster", rosters[-1].digest, hash_parts("roster", network, encoded))
+            rosters[-1].verify_quorum(message, endorsement)
+        link = Reader(encoded)
+        _since = link.integer()
+        if rosters or link.rest == trusted:
+            rosters.append(Roster(network, encoded))
+    require(rosters, "no roster has the members of the cluster file")
+    roster = next((it for it in reversed(rosters) if it.since <= epoch), rosters[0])
+    roster.verify_quorum(hash_parts("attestation", roster.digest, hash_parts("head", head)), attestations)
+
+
+def fingerprint(text: bytes) -> str:
+    """That of a post-quantum cluster file, exactly as a replica serves it."""
+    return blake3(len(text).to_bytes(8, "little") + text, derive_key_context="torrens v2 cluster file").hexdigest(20)
+
+
 def verify_head(receipt: Json, cluster: Json) -> bytes:
     """Returns the state root."""
     data = decode(receipt["head"])
@@ -125,10 +211,13 @@ def verify_head(receipt: Json, cluster: Json) -> bytes:
     epoch, height, _round, milliseconds, _position, _rows = (reader.integer() for _ in range(6))
     _checkpoint, root = reader.flag(), reader.take(32)
     head, signature = data[: len(data) - len(reader.rest)], reader.take(96)
-    links = []
+    links, is_attested = [], receipt["torrens-receipt"] == 4
     if reader.rest:
         links = reader.list_of(lambda: (reader.integer(), reader.string(), reader.take(96)))
-        require(links, "the list of links is empty")
+        require(links or is_attested, "the list of links is empty")
+    if is_attested:
+        verify_attestations(reader, head, epoch, cluster)
+    require(is_attested or not any(map(is_post_quantum, identities(cluster))), "it lacks the ML-DSA signatures")
     reader.end()
 
     require(network.hex() == cluster["network"] == receipt["network"], "it is from another cluster")
@@ -223,7 +312,7 @@ def read_title(subject: bytes, rows: list[Reader | None], names: dict[str, Reade
 
 
 def verify(text: str | bytes, cluster: Json) -> Json:
-    """Returns the proven facts. `cluster` is the parsed cluster.toml."""
+    """Returns the proven facts. `cluster` is the parsed cluster file."""
     try:
         receipt, names = json.loads(text, object_pairs_hook=unique_fields), []
         if receipt["torrens-receipt"] == 3:
@@ -231,7 +320,7 @@ def verify(text: str | bytes, cluster: Json) -> Json:
             receipt, names = receipt["title"], receipt["names"]
         if receipt.get("of") in ("history", "operation"):
             raise NotCoveredError(f"receipts from `title prove --{receipt['of']}`")
-        if receipt["torrens-receipt"] != 2:
+        if receipt["torrens-receipt"] not in (2, 4):
             raise NotCoveredError(f"format version {receipt['torrens-receipt']:d}")
         require_fields(receipt, "torrens-receipt of subject network height agreed_time head parts")
         require(receipt["of"] == "title" and len(receipt["parts"]) in (3, 4), "it is not a receipt for a title")
@@ -284,11 +373,14 @@ def name_text(name: bytes) -> str:
 
 
 def main(arguments: list[str]) -> int:
-    if len(arguments) != 2:
+    if len(arguments) not in (2, 3):
         print(__doc__, file=sys.stderr)
         return 2
     try:
-        cluster = tomllib.loads(Path(arguments[0]).read_text(encoding="utf-8-sig"))
+        text = Path(arguments[0]).read_text(encoding="utf-8-sig")
+        if any(re.sub(r"[\s/-]", "", it).lower() != fingerprint(text.encode()) for it in arguments[2:]):
+            raise ValueError("the cluster file does not have this post-quantum fingerprint")
+        cluster = tomllib.loads(text)
         print(json.dumps(verify(Path(arguments[1]).read_bytes(), cluster), indent=2))
         return 0
     except InvalidError as error:
