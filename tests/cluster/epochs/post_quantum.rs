@@ -167,7 +167,8 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
     (stranger.replicas[0].identity, stranger.replicas[1].identity) =
         (cluster.replicas[1].identity, cluster.replicas[0].identity);
     fs::write(bed.file("stranger.toml"), stranger.to_toml()).unwrap();
-    bed.run_local("trust add stranger.toml --out kept.toml").ok();
+    let claimed = stranger.full_fingerprint().hyphenated();
+    bed.run_local(&format!("trust add stranger.toml --out kept.toml --fingerprint {claimed}")).ok();
     assert_eq!(Cluster::load(&saved).unwrap(), cluster);
     stranger.zones[0].name = torrens::zone::name::Name::root();
 
