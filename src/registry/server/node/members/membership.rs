@@ -226,7 +226,11 @@ impl Membership {
 
     /// The newest roster that this replica knows.
     fn roster(&self) -> Option<Roster> {
-        self.active().configuration.rosters.all.last().cloned().or_else(|| self.anchor.as_ref()?.roster())
+        let active = self.active();
+        let configured = active.configuration.rosters.all.last().cloned();
+        let saved = self.anchor.as_ref().and_then(Cluster::roster);
+        // An unproven configuration is that of the founders, who may precede the members in the cluster file.
+        if active.proven.is_some() { configured.or(saved) } else { saved.or(configured) }
     }
 
     /// The post-quantum cluster file of the current members.
@@ -242,10 +246,13 @@ impl Membership {
     }
 
     /// Empty if this replica is not a peer itself, because the others would refuse it. Also if it has a post-quantum cluster
-    /// file but no such configuration yet, because it could not authenticate its peers.
+    /// file but no configuration of that roster or a later one, because it could not authenticate its peers.
     pub fn endpoints(&self) -> BTreeMap<ReplicaId, Endpoint> {
         let active = self.active();
-        let lacks_roster = active.configuration.rosters.is_empty() && self.roster().is_some();
+        let lacks_roster = self.roster().is_some_and(|roster| {
+            let configured = active.configuration.rosters.all.last();
+            configured.is_none_or(|it| it.members != roster.members || it.committee != roster.committee)
+        });
         let is_peer = active.configuration.peer(self.me).is_some() && !lacks_roster;
         let others = active.configuration.peers().filter(|peer| is_peer && peer.peer_id != self.me);
         let endpoints = others.map(|peer| {
@@ -343,7 +350,8 @@ impl Membership {
         }
     }
 
-    fn update(&self, mesh: &MeshHandle) {
+    /// Makes the links follow the configuration in use.
+    pub fn update(&self, mesh: &MeshHandle) {
         let active = self.active();
         if let Some(proven) = &active.proven {
             mesh.announce(Announcement { revision: proven.revision(), proof: proven.as_bytes().into() });

@@ -52,7 +52,7 @@ use crate::node::monitor::disk;
 use crate::node::monitor::jobs::Jobs;
 use crate::node::monitor::metrics::Latencies;
 use crate::node::monitor::proposals;
-use crate::peer::{About, Mesh, MeshConfig, MeshHandle, PeerAddress};
+use crate::peer::{About, Mesh, MeshConfig, MeshHandle};
 use torrens_client::Cluster;
 use torrens_client::tls::server_config_presenting;
 use torrens_core::crypto::ed25519::SecretKey;
@@ -521,18 +521,17 @@ pub(super) async fn start_mesh(
     events: Sink,
 ) -> anyhow::Result<MeshHandle> {
     let config = &file.config;
-    // `membership::follow` adds the fallback addresses.
-    let peers = membership.endpoints().into_iter().filter_map(|(id, endpoint)| {
-        Some(PeerAddress { id, address: endpoint.addresses.into_iter().next()?, link_key: endpoint.link_key })
-    });
     let mesh = MeshConfig {
         me: config.id,
         link_key: SecretKey::from_seed(&membership.active().link_key.seed()),
         listen: config.listen.peers,
-        peers: peers.collect(),
+        // Links to these peers would need no proof of a member key.
+        peers: Vec::new(),
         network: genesis.network(),
         rules,
         link_delay: conduct.link_delay(),
     };
-    Ok(Mesh::start_thread_at(file.listen.peers.clone(), mesh, events).await?)
+    let mesh = Mesh::start_thread_at(file.listen.peers.clone(), mesh, events).await?;
+    membership.update(&mesh);
+    Ok(mesh)
 }
