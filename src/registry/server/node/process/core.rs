@@ -154,7 +154,13 @@ impl Process for RegistryProcess {
                 process.withhold();
             } else {
                 let extend = |view| process.prepublication.apply(process.catalog.extend(view, machine));
-                process.published.view.store(process.publisher.view(machine, extend));
+                let mut view = process.publisher.view(machine, extend);
+                // A replica that has lost its disk can sync to a checkpoint from before the first signatures.
+                if view.zones.is_empty() {
+                    let unsigned = View::starting(machine.configuration().zones.keys().cloned());
+                    view = Arc::new(View { height: view.height, agreed_time: view.agreed_time, ..unsigned });
+                }
+                process.published.view.store(view);
             }
         }
         let snapshot = process.publisher.snapshot(machine);
