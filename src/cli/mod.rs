@@ -74,7 +74,7 @@ Exit codes: 0 success, 1 refused, 2 invalid arguments or input file, 3 not confi
 
 Examples:
   torrens testbed --dir demo
-  torrens status --cluster demo/cluster.toml
+  torrens status --cluster demo/cluster-pq.toml
   torrens title register --help";
 
 #[derive(Debug, Subcommand)]
@@ -142,7 +142,7 @@ Examples:
     /// Show the cluster's health, any problems and how to fix them
     Status(status::Args),
     /// Benchmark a cluster or the DNS server
-    #[command(subcommand, after_help = "Example:\n  torrens bench update --cluster demo/cluster.toml")]
+    #[command(subcommand, after_help = "Example:\n  torrens bench update --cluster demo/cluster-pq.toml")]
     #[cfg(feature = "server")]
     Bench(bench::AnyCommand),
     #[cfg(feature = "server")]

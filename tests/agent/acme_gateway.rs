@@ -22,7 +22,11 @@ struct Fleet {
 
 impl Fleet {
     fn new() -> Self {
-        let bed = Testbed::start(&[]);
+        Self::with_options(&[])
+    }
+
+    fn with_options(options: &[&str]) -> Self {
+        let bed = Testbed::start(options);
         bed.key("alice");
         bed.run(&format!("title register {NAME} --key alice.key")).ok();
         Self { agent: None, bed }

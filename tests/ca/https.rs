@@ -206,7 +206,10 @@ fn members_are_authorized_by_the_plan_or_by_one_command() {
                 a A 192.0.2.1\nb A 192.0.2.1\ndns.c A 192.0.2.1\n";
     fs::write(home.join("zone"), zone).unwrap();
     let members = "--member m0 --member m1 --member m2 --member m3";
-    let shown = run(&format!("torrens network plan {members} --zone zone --ca-algorithm rsa --out plan.toml")).ok();
+    let shown = run(&format!(
+        "torrens network plan {members} --no-post-quantum --zone zone --ca-algorithm rsa --out plan.toml"
+    ))
+    .ok();
     let outside = "d.example.org is outside the CA's name constraints";
     assert!(shown.contains("M2: dns.c.names.example\n") && shown.contains(&format!("because {outside}")), "{shown}");
     let plan = fs::read_to_string(home.join("plan.toml")).unwrap();

@@ -14,6 +14,7 @@ use zeroize::Zeroizing;
 use crate::support::manual::Page;
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Run, signal};
+use crate::support::testbed::CURVES;
 use crate::support::testbed::torrens;
 use crate::support::{eventually, tail};
 
@@ -104,7 +105,7 @@ fn found(algorithm: &str) {
     let ports = Ports::take();
     let mut founders = [false, false, false, true].map(Founder::new);
     let mut plan = torrens();
-    plan.args(["network", "plan", "--zone", "zones/names.example.zone", "--ca-algorithm", algorithm]);
+    plan.args(["network", "plan", CURVES, "--zone", "zones/names.example.zone", "--ca-algorithm", algorithm]);
     let mut member_keys = Vec::new();
     for (founder, id) in founders.iter_mut().zip(0_u16..) {
         let new = founder.manual("torrens operator new").replace("St Mary's Hospital", &format!("Member {id}"));

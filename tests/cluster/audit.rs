@@ -23,7 +23,10 @@ use crate::support::testbed::{Testbed, copy_folder, torrens};
 use crate::support::{Steps, eventually};
 
 fn with_title() -> Testbed {
-    let bed = Testbed::start(&[]);
+    with_title_in(Testbed::start(&[]))
+}
+
+fn with_title_in(bed: Testbed) -> Testbed {
     bed.key("alice");
     bed.run(&format!("title register {NAME} --key alice.key")).ok();
     set(&bed, "alice", "www 60 A 192.0.2.1");

@@ -160,20 +160,24 @@ fn four_operators_generate_a_clusters_keys_together_and_run_it() {
     anybody_takes_up_the_network_by_its_fingerprint(&operators, fingerprint);
 }
 
-fn anybody_takes_up_the_network_by_its_fingerprint(operators: &Operators, fingerprint: &str) {
+fn anybody_takes_up_the_network_by_its_fingerprint(operators: &Operators, published: &str) {
+    let original = torrens::client::Cluster::load(&operators.dir(0).join("cluster.toml")).unwrap();
+    let fingerprint = &*original.full_fingerprint().marked();
     let home = operators.folder.path().join("somebody");
     let run = |arguments: &[&str]| {
         Run::of(torrens().args(arguments).env("XDG_CONFIG_HOME", &home).env("XDG_STATE_HOME", &home))
     };
     run(&["status"]).wrong("torrens trust add");
     let url = format!("http://127.0.0.1:{}", operators.port(2) + 4);
-    run(&["trust", "add", &url]).wrong(fingerprint);
+    run(&["trust", "add", &url]).wrong(published);
     run(&["trust", "add", &url, "--fingerprint", "0000 1111 2222 3333 4444"]).wrong("Nothing was changed");
     // Operators have published the first half alone.
     let (short, rest) = fingerprint.split_once(" / ").unwrap();
     assert_eq!([short.len(), rest.len()], [24; 2]);
-    for other in [rest, &format!("{short} / {short}")] {
-        run(&["trust", "add", &url, "--fingerprint", other]).wrong(&format!("is {fingerprint}, not"));
+    for (other, found) in
+        [(rest, fingerprint), (&published[..24], fingerprint), (&format!("{short} / {short}"), published)]
+    {
+        run(&["trust", "add", &url, "--fingerprint", other]).wrong(&format!("is {found}, not"));
     }
     run(&["trust", "add", &url, "--fingerprint", &fingerprint[..36]]).wrong("expected 40 hexadecimal digits");
     let json: serde_json::Value =
@@ -181,6 +185,7 @@ fn anybody_takes_up_the_network_by_its_fingerprint(operators: &Operators, finger
     assert_eq!([&json["fingerprint"], &json["full_fingerprint"]], [short, fingerprint]);
     let added = run(&["trust", "add", &url, "--fingerprint", &fingerprint.replace(' ', "").to_uppercase()]).ok();
     assert!(added.contains("names.example."), "{added}");
+    assert!(run(&["trust", "add", &url, "--fingerprint", published]).ok().contains(&format!("cluster {published}")));
     let shown = run(&["title", "show", "alice.names.example."]).ok();
     let delv = shown.lines().find(|line| line.trim().starts_with("delv")).unwrap_or_else(|| panic!("{shown}"));
     assert!(Run::of(Command::new("sh").args(["-c", delv])).ok().contains("fully validated"), "{delv}");

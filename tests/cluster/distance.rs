@@ -99,11 +99,15 @@ fn reads_keep_the_connection_to_the_slowest_replica() {
     let remote = Remote::new(&bed, [Near, Near, Near, Far]);
     let client = Client::new(Cluster::load(&remote.home().join("cluster.toml")).unwrap(), Seen::in_memory());
     let (runtime, name) = (tokio::runtime::Runtime::new().unwrap(), Name::parse("free.names.example.", None).unwrap());
+    // The move to the post-quantum cluster file closes the first connections.
+    runtime.block_on(client.refresh()).unwrap();
+    thread::sleep(4 * ROUND_TRIP);
+    let before = remote.connections();
     // Each read ends before the distant replica has answered. The pause lets that request finish.
     for round_trips in [4, 2, 2, 2, 2] {
         assert!(runtime.block_on(client.title(&name)).unwrap().body.is_none());
         thread::sleep(round_trips * ROUND_TRIP);
     }
-    // One is enough, unless a busy machine delays a request beyond the pause.
-    assert!((1..=2).contains(&remote.connections()), "{} connections", remote.connections());
+    // No other is needed, unless a busy machine delays a request beyond the pause.
+    assert!(before >= 1 && remote.connections() <= before + 1, "{before}, then {} connections", remote.connections());
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 use crate::support::{corpus, evidence_input, inherited_input, text_input};
 
 /// Written by release 5139d82, which also computed the fingerprints in these tests.
@@ -194,7 +194,7 @@ fn the_corpus_of_evidence_convicts_no_honest_cluster() {
 
 #[test]
 fn files_of_a_running_cluster_survive_transit() {
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start(&[CURVES]);
     bed.key("alice");
     bed.run("title register alice.names.example --key alice.key").ok();
     cluster_file(&bed);

@@ -44,7 +44,10 @@ impl Members {
         fs::write(self.0.folder(0).join("zone"), zone).unwrap();
         fs::write(self.0.folder(0).join("policy"), format!("[default]\n{policy}")).unwrap();
         let members = "--member m0 --member m1 --member m2 --member m3";
-        self.run(&format!("torrens network plan {members} --zone zone --policy policy --out plan.toml")).ok();
+        self.run(&format!(
+            "torrens network plan {members} --no-post-quantum --zone zone --policy policy --out plan.toml"
+        ))
+        .ok();
         self.run(&format!("sed -i 's/^rules = .*/rules = {version}/' plan.toml")).ok();
         let join = format!("network join plan.toml --allow-protocol-version {version}");
         assert!(self.start(&join, [0, 1, 2, 3]).into_iter().all(|member| member.wait().success()));

@@ -14,7 +14,7 @@ use torrens::client::report::proposals::ConfigurationProof;
 use crate::support::browser::Browser;
 use crate::support::dns::{delv, dig};
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 use crate::support::{corpus, eventually, proposal_input};
 
 const ZONE: &str = "names.example.";
@@ -119,7 +119,7 @@ fn operators_change_the_apex_and_resolvers_validate_it() {
 #[test]
 #[ignore = "long"]
 fn an_operator_signs_offline_and_the_cluster_changes_its_keys() {
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start(&[CURVES]);
     let (offline, registry) = (bed.key("offline"), bed.key("registry"));
     bed.as_operator(2, "new approval-key", &[&offline]).ok();
     let proof = bed.run("proposal prove-key --approval-key offline.key --offline").ok();

@@ -38,22 +38,11 @@ fn flood(bed: &Testbed, title: &str, is_over: &AtomicBool) {
 #[test]
 #[ignore = "long"]
 fn a_change_is_signed_while_the_load_exceeds_a_needed_members_bandwidth() {
-    if in_namespace("net") {
-        signs_despite_the_load(&[]);
+    if !in_namespace("net") {
+        return;
     }
-}
-
-#[test]
-#[ignore = "long"]
-fn a_post_quantum_cluster_signs_at_the_same_bandwidth() {
-    if in_namespace("net") {
-        signs_despite_the_load(&["--post-quantum"]);
-    }
-}
-
-fn signs_despite_the_load(options: &[&str]) {
     run("ip link set lo up mtu 1500");
-    let mut bed = Testbed::start(options);
+    let mut bed = Testbed::start(&[]);
     bed.stop();
     fs::write(bed.path("replica-3/shares"), "not a directory").unwrap();
     bed.start_again();

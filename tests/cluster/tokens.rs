@@ -10,7 +10,7 @@ use data_encoding::BASE64URL_NOPAD;
 use super::input_files::plan_command;
 use crate::support::manual::Page;
 use crate::support::process::Run;
-use crate::support::testbed::Testbed;
+use crate::support::testbed::{CURVES, Testbed};
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::SecretKey;
@@ -109,7 +109,7 @@ fn samples(bed: &Testbed) -> String {
 
 #[test]
 fn a_pasted_token_has_the_effect_of_the_bare_one() {
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start(&[CURVES]);
     ["a", "b"].iter().for_each(|name| _ = bed.key(name));
     bed.run("title register a.names.example --key a.key").ok();
     fs::write(bed.file("samples"), samples(&bed)).unwrap();

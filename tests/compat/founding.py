@@ -12,7 +12,9 @@ def found(cluster: Cluster, planner: Cli, members: list[Cli]) -> None:
     for replica, cli in zip(REPLICAS, members):
         dns, http = cluster.dns_port(replica), cluster.http_port(replica)
         ports = f"--dns-port {dns} --http-port {http} --peers-port {http + 1}"
-        cli(f"operator new --name member-{replica} --address 127.0.0.1 {ports} --dir replica-{replica}")
+        # A released planner reads only cards without a post-quantum key.
+        option = "--no-post-quantum" if (planner.name, cli.name) == ("old", "new") else ""
+        cli(f"operator new --name member-{replica} --address 127.0.0.1 {ports} {option} --dir replica-{replica}")
         shutil.copy(cluster / f"replica-{replica}/card", cluster / f"member-{replica}.card")
     shutil.copy(ROOT / "zones/names.example.zone", cluster.directory)
     (cluster / "policy.toml").write_text('[default]\nprice = "off"\n')

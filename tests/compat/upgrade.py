@@ -19,6 +19,7 @@ import epochs
 import exchange
 import founding
 import owners
+import post_quantum
 import proposals
 import records
 import recovery
@@ -223,6 +224,7 @@ def main(old_binary: str, new_binary: str, port_base: str, debug_binary: str | N
     scenarios: list[Callable[[Cluster, Cli, Cli], None]] = [
         check_upgrade,
         epochs.check,
+        post_quantum.check_migration,
         lambda cluster, old, _: check_founding(
             cluster, old, [old, Cli("new", debug_binary or new_binary, cluster)] * 2
         ),

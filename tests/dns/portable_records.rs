@@ -62,7 +62,7 @@ fn new_plans_have_safeguards_and_no_unportable_records() {
     let folder = tempfile::tempdir().unwrap();
     let run = |words: &str| Run::of(torrens().current_dir(&folder).args(words.split(' ')));
     let write = |file: &str, text: String| fs::write(folder.path().join(file), text).unwrap();
-    let mut plan = "network plan --zone z --out plan.toml".to_owned();
+    let mut plan = "network plan --no-post-quantum --zone z --out plan.toml".to_owned();
     for id in 1..=4 {
         run(&format!("operator new --name m{id} --address 127.0.0.{id} --dir m{id}")).ok();
         plan += &format!(" --member m{id}/card");

@@ -166,7 +166,7 @@ def foreign_key(reader: Reader) -> None:
 # A section to follow, a shell command that meets the next section's prerequisites, or a function that does both.
 Row = Steps | str | Callable[[Reader], object]
 TABLE: list[Row] = [
-    "cp cluster/{cluster.toml,plan.registry.key,ns0/trust/ca.pem} .; echo will > will.pdf",
+    "cp cluster/{ns0/cluster-pq.toml,plan.registry.key,ns0/trust/ca.pem} .; echo will > will.pdf",
     Steps("installation.md", "Debian package").only("--version"),
     Steps("owners/names.md", "Register a name"),
     Steps("operators/audit.md", "Auditing a cluster"),
@@ -216,7 +216,7 @@ TABLE: list[Row] = [
     lambda reader: reader.follow(Steps("operators/dnssec.md", "Roll a key"), {"names.example": "2.0.192.in-addr.arpa"}),
     emergency_rollover,
     foreign_key,
-    "torrens key generate --out new-registry.key",
+    "torrens key generate --post-quantum --out new-registry.key",
     Steps("operators/proposals.md", "Registry key"),
     Steps("operators/change-member.md", "Replace a link key"),
     lambda reader: reader.follow(Steps("operators/dnssec.md", "Zones without a parent"), {"names.example": IPV6}),

@@ -12,6 +12,7 @@ from lab.network import CLIENT, Machine
 
 # These commands change nothing, so a reader repeats them until an earlier step has taken effect.
 QUERIES = ("dig ", "kdig ", "curl ", "torrens check ", "torrens ds ", "torrens status")
+WITHOUT_DIRECTORY = ("torrens cert crl ", "torrens trust ")
 SERVERS = ("torrens agent ", "torrens audit ", "torrens ui ")
 
 
@@ -65,7 +66,7 @@ class Reader:
             return printed
         if line.startswith(QUERIES):
             return eventually(lambda: compare(self.run(exports + line, on=on)))
-        if command.as_root and line.startswith("torrens ") and not line.startswith("torrens cert crl "):
+        if command.as_root and line.startswith("torrens ") and not line.startswith(WITHOUT_DIRECTORY):
             line += f" --dir {self.member.directory}"
         printed = self.run(exports + line, stdin, on)
         if line.startswith("torrens proposal new ") and re.search(r"(?m)^status +open", printed):

@@ -80,8 +80,14 @@ class Site:
         return self.owner.run(f"torrens {arguments}", as_root=False, check=check)
 
     def fingerprint(self, directory: str = DIRECTORY) -> str:
-        shown = self.members[0].run(f"torrens trust show --json --cluster {directory}/cluster.toml")
+        shown = self.members[0].run(f"torrens trust show --json --cluster {directory}/cluster-pq.toml")
         return str(json.loads(shown.stdout)["full_fingerprint"])
+
+    def update_cluster_file(self) -> None:
+        """After a change of members, the owner gets the file with the new fingerprint."""
+        eventually(lambda: contains(self.client("status").text, "still trusts former members"))
+        current = json.loads(self.client("status --json").stdout)["post_quantum"]["fingerprint"]
+        self.client(f"trust add {self.members[0].host_name}:{self.members[0].http_port} --fingerprint '{current}'")
 
     def write(self) -> str:
         """Adds a record to each zone, which the cluster must confirm. Returns its label."""

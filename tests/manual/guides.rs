@@ -21,3 +21,9 @@ fn the_guides_print_the_output_that_they_show() {
 fn no_connection_fails_while_the_ca_moves_to_p384() {
     follow("drills.p384");
 }
+
+#[test]
+#[ignore = "long"]
+fn a_cluster_migrates_to_post_quantum_keys() {
+    follow("drills.post_quantum");
+}

@@ -207,6 +207,9 @@ fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
     let (deployment, older) = (guide("operators/deployment"), guide("older-releases"));
     let guide = older.section("Found with a plan file");
     let can_lock = network.run(0, "torrens operator new --help").ok().contains("--lock");
+    // These clusters use approval files or an earlier protocol version.
+    let has_choice = network.run(0, "torrens operator new --help").ok().contains("--no-post-quantum");
+    let curves = if has_choice { " --no-post-quantum" } else { "" };
     // There is no terminal to type the passphrase at, and earlier releases lack these options.
     let founding = |prefix: &str| match guide.command(prefix) {
         line if can_lock => format!("echo several unrelated words | {line} --passphrase-file /dev/stdin"),
@@ -214,6 +217,7 @@ fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
     };
     for host in 0..4 {
         let new = founding("torrens operator new").replace("St Mary's Hospital", NAMES[host]);
+        let new = new.replace(" --no-post-quantum", "").replace("operator new", &format!("operator new{curves}"));
         network.run(host, &new.replace("torrens.example.org", &network.hosts.address(host))).ok();
         fs::copy(network.file(host, "var/lib/torrens/card"), network.file(0, CARDS[host])).unwrap();
     }

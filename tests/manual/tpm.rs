@@ -13,7 +13,7 @@ use crate::support::eventually;
 use crate::support::manual::{Page, compare_output};
 use crate::support::process::{Process, Run};
 use crate::support::skip::skip;
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 
 const DROP_IN: &str = "etc/systemd/system/torrens-replica.service.d/tpm.conf";
 
@@ -121,7 +121,7 @@ fn sealed_keys_survive_a_refresh_and_the_loss_of_the_tpm() {
     if Run::of(root_shell().args(["-c", "true"])).code != 0 {
         return skip("needs root or user namespaces");
     }
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start(&[CURVES]);
     bed.kill_replica(3);
     let mut host = Host { bed: &bed, tpm: Tpm::start(), replica: None };
     host.run("mkdir -p /etc/torrens /media/usb && mv /var/lib/torrens/secrets.key /etc/torrens/").ok();

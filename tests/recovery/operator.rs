@@ -58,7 +58,7 @@ fn a_check_accepts_only_this_members_current_secrets_and_a_backup_elsewhere() {
     status_says("Your share of root 0 is due for a check");
 
     steps.next("a new approval key is a warning until its offline proof arrives");
-    bed.as_operator(1, &format!("new approval-key {}", bed.key("approval")), &[]).ok();
+    bed.as_operator(1, &format!("new approval-key {}", bed.generate_key("approval", "--post-quantum")), &[]).ok();
     await_cause(&bed, "has never signed", "prove-key");
     check(&offline("--approval-key approval.key")).ok();
     expect_status(&bed, "All is well.");

@@ -156,9 +156,8 @@ class Api(unittest.TestCase):
 
     def read_every_route(self, outcome):
         self.eventually("/tsa", lambda: self.request("/tsa", TIMESTAMP_QUERY, "application/timestamp-query")[0] == 200)
-        # Success on these needs threshold encryption, a Byzantine replica or a post-quantum cluster.
-        expected = PATHS.keys() - {"/v1/sealed", "/v1/evidence/{culprit}/{round}", "/cluster-pq.toml"}
-        self.assertEqual(self.request("/cluster-pq.toml")[0], 404)
+        # Success on these needs threshold encryption or a Byzantine replica.
+        expected = PATHS.keys() - {"/v1/sealed", "/v1/evidence/{culprit}/{round}"}
         special = {"/v1/names": "/v1/names?start=py", "/v1/zones/{name}": f"/v1/zones/{ZONE}"}
         special["/v1/titles/{name}/records/receipt"] = "/v1/titles/{name}/records/receipt?at={name}"
         special["/v1/keys/{key}/titles"] = f"/v1/keys/{public(self.owner).hex()}/titles"

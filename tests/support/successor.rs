@@ -19,11 +19,10 @@ impl<'a> Successor<'a> {
     pub fn found(bed: &'a Testbed, receipt: &str) -> Self {
         let ports = Ports::take();
         let mut plan = format!("network plan --from bed/replica-0 --root {receipt} --out plan.toml");
-        let option = if bed.path("replica-0/cluster-pq.toml").exists() { "--post-quantum" } else { "" };
         for id in 0..4 {
             let [dns, http, peers] = [0, 4, 5].map(|offset| ports.base + 20 * id + offset);
             let addresses = format!("--address 127.0.0.1 --dns-port {dns} --http-port {http} --peers-port {peers}");
-            succeeds(bed, &format!("operator new --name new-{id} {addresses} {option} --dir new-{id}"));
+            succeeds(bed, &format!("operator new --name new-{id} {addresses} --dir new-{id}"));
             plan += &format!(" --member new-{id}/card");
         }
         succeeds(bed, &plan);

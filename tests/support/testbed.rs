@@ -19,6 +19,8 @@ const READY_WITHIN: Duration = Duration::from_secs(180);
 
 const NO_HTTPS: &str = "--no-https";
 
+/// Founds a cluster that is not post-quantum.
+pub const CURVES: &str = "--no-post-quantum";
 /// Options for a testbed whose CA has RSA keys from a dealer.
 pub const RSA: [&str; 2] = ["--ca-algorithm", "rsa"];
 

@@ -39,9 +39,13 @@ struct Title<'a> {
 
 impl Scene {
     fn start(policy: &str) -> Self {
+        Self::start_with(&[], policy)
+    }
+
+    fn start_with(options: &[&str], policy: &str) -> Self {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, format!("[default]\n{policy}\n")).unwrap();
-        let bed = Testbed::start(&["--policy", file.path().to_str().unwrap()]);
+        let bed = Testbed::start(&[options, &["--policy", file.path().to_str().unwrap()]].concat());
         let mut labels = BTreeMap::from(["a", "b", "c", "d", "lock", "rec", "new"].map(|it| (bed.key(it), it)));
         for label in ["id1", "id2"] {
             ssh_key(bed.folder.path(), label, "ed25519");

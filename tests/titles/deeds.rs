@@ -11,7 +11,7 @@ use super::keys::fronts::Fronts;
 use super::keys::ssh_key;
 use crate::support::manual::Page;
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, copy_folder, torrens};
+use crate::support::testbed::{CURVES, Testbed, copy_folder, torrens};
 use crate::support::{corpus, eventually, owner_signature_input};
 use torrens_client::internal::deeds::{Caveat, Chain, is_signed_change};
 use torrens_client::{Name, Rrset, Rtype, Timestamp};
@@ -307,7 +307,7 @@ fn a_buyer_is_warned_if_the_cluster_named_her() {
 #[test]
 #[ignore = "long"]
 fn a_buyer_is_told_if_the_deed_could_not_be_read() {
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start(&[CURVES]);
     let fronts = Fronts::start(&bed);
     bed.key("seller");
     let buyer = bed.key("buyer");

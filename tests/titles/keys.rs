@@ -18,7 +18,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 
 const ALICE: &str = "alice.names.example";
 /// A lookup's default timeout is too short for an overloaded machine.
@@ -41,7 +41,15 @@ fn fingerprint(folder: &Path, name: &str) -> String {
 
 /// A testbed in which `alice.key` owns [`ALICE`].
 fn testbed() -> Testbed {
-    let bed = Testbed::start(&[]);
+    with_alice(Testbed::start(&[]))
+}
+
+/// The same for fronts, which have no member keys.
+fn curve_testbed() -> Testbed {
+    with_alice(Testbed::start(&[CURVES]))
+}
+
+fn with_alice(bed: Testbed) -> Testbed {
     bed.key("alice");
     bed.run(&format!("title register {ALICE} --key alice.key")).ok();
     bed

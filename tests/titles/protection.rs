@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::support::dns::dig;
 use crate::support::eventually;
 use crate::support::process::{Process, Run};
-use crate::support::testbed::{AGENT_SOCKET, Testbed, torrens};
+use crate::support::testbed::{AGENT_SOCKET, CURVES, Testbed, torrens};
 
 const NAME: &str = "alice.names.example.";
 
@@ -177,7 +177,7 @@ fn a_key_that_only_an_ssh_agent_has_owns_a_name() {
 fn a_thief_with_the_owners_key_asks_for_the_name_and_the_owner_cancels() {
     let policy = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&policy, "[default]\nnotice = \"0s\"\n").unwrap();
-    let bed = Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
+    let bed = Testbed::start(&[CURVES, "--policy", policy.path().to_str().unwrap()]);
     let [alice, thief, recovery] = ["alice", "thief", "recovery"].map(|name| bed.key(name));
     bed.run(&format!("title register {NAME} --key alice.key")).ok();
 

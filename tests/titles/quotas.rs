@@ -9,7 +9,7 @@ use crate::support::browser::Browser;
 use crate::support::dns::dig;
 use crate::support::eventually;
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 
 const ZONE: &str = "names.example.";
 const TITLE: &str = "fleet.names.example.";
@@ -18,7 +18,7 @@ const OWNER: &str = "fleet.names.example. --key fleet.key";
 fn start(policy: &str) -> Testbed {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), policy).unwrap();
-    let bed = Testbed::start(&["--policy", file.path().to_str().unwrap()]);
+    let bed = Testbed::start(&[CURVES, "--policy", file.path().to_str().unwrap()]);
     bed.key("fleet");
     bed.run(&format!("title register {OWNER}")).ok();
     bed

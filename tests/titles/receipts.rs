@@ -121,7 +121,10 @@ fn a_receipt_for_a_large_title_covers_only_the_selected_names() {
     let said = verify(&bed, "selected", &[]).ok();
     assert!(said.contains("host7.sub.alice.names.example. 300 IN A 192.0.2.1") && !said.contains("host8"), "{said}");
     assert!(said.contains("no records at www.alice.names.example."), "{said}");
-    assert!(fs::metadata(bed.file("selected")).unwrap().len() < 8000);
+    // The ML-DSA-65 key and signature of each member.
+    let attestations = 4 * (1952 + 3309);
+    let size = fs::metadata(bed.file("selected")).unwrap().len();
+    assert!(size < 8000 + attestations, "{size}");
     assert!(verify(&bed, "history", &[]).ok().contains("601 more RRsets"));
 
     bed.start_again();

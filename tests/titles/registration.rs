@@ -6,7 +6,7 @@ use std::fs;
 use crate::support::dns::dig;
 use crate::support::eventually;
 use crate::support::process::{Process, Run};
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 
 const ZONE: &str = "names.example.";
 
@@ -14,7 +14,7 @@ const ZONE: &str = "names.example.";
 fn bed() -> Testbed {
     let policy = tempfile::NamedTempFile::new().unwrap();
     fs::write(&policy, "[default]\nprice = \"1s\"\nnotice = \"0s\"\n").unwrap();
-    let bed = Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
+    let bed = Testbed::start(&[CURVES, "--policy", policy.path().to_str().unwrap()]);
     for owner in ["alice", "bob"] {
         bed.key(owner);
     }

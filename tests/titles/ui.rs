@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use self::byzantine::Byzantine;
 use self::user::{Input, Ui, User};
 use crate::support::process::Run;
-use crate::support::testbed::Testbed;
+use crate::support::testbed::{CURVES, Testbed};
 use crate::support::{Steps, eventually};
 
 const NAME: &str = "alice.names.example";
@@ -27,9 +27,13 @@ fn testbed() -> Testbed {
 }
 
 fn testbed_with(setting: &str) -> Testbed {
+    start(&[], setting)
+}
+
+fn start(options: &[&str], setting: &str) -> Testbed {
     let policy = tempfile::NamedTempFile::new().unwrap();
     fs::write(policy.path(), format!("[default]\nterm = \"365d\"\n{setting}\n")).unwrap();
-    let bed = Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
+    let bed = Testbed::start(&[options, &["--policy", policy.path().to_str().unwrap()]].concat());
     for key in ["alice", "bob", "recovery", "new"] {
         bed.key(key);
     }
@@ -48,7 +52,8 @@ fn title(bed: &Testbed) -> Value {
 fn every_task_works_by_keyboard_and_only_for_the_owner() {
     let bed = testbed();
     assert!(
-        bed.announced[1].ends_with(&format!("torrens ui --key alice.key --cluster {}", bed.file("bed/cluster.toml")))
+        bed.announced[1]
+            .ends_with(&format!("torrens ui --key alice.key --cluster {}", bed.file("bed/cluster-pq.toml")))
     );
     let ui = Ui::start(&bed, &format!("{OPTIONS} --cluster bed/cluster.toml"));
     guards::other_callers_are_refused(&bed, &ui);
@@ -64,7 +69,8 @@ fn every_task_works_by_keyboard_and_only_for_the_owner() {
 #[test]
 #[ignore = "long"]
 fn every_task_works_by_mouse_with_a_byzantine_replica() {
-    let bed = testbed();
+    // The Byzantine server has no member key.
+    let bed = start(&[CURVES], "");
     let byzantine = Byzantine::start(&bed);
     let ui = Ui::start(&bed, &format!("{OPTIONS} --cluster byzantine.toml"));
     let mut user = User::unlock(&ui, Input::Mouse);

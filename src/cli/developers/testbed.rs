@@ -63,7 +63,7 @@ Examples:
   torrens testbed --dir demo-fresh --policy config/policy.toml
 
 Replica i listens on 127.0.0.1: DNS on port P + 20·i, DoT and DoQ 1 port higher, DoH 2 higher, the API (HTTP and HTTPS) 4
-higher, and peers 5 higher. Pass DIR/cluster.toml to other commands with --cluster. DIR/trust has the files for clients: a
+higher, and peers 5 higher. Pass DIR/cluster-pq.toml to other commands with --cluster. DIR/trust has the files for clients: a
 trust anchor for each zone, unbound.conf for a validating resolver, and ca.pem. That file has the
 cluster's root certificate and a second root that covers only localhost, 127.0.0.1 and ::1.")]
 pub struct TestbedArgs {
@@ -186,14 +186,14 @@ impl TestbedArgs {
         config::policy::check_titles(&zones, rules::NEWEST).map_err(anyhow::Error::msg)?;
         config::policy::check_algorithms(&zones, &committee, rules::NEWEST).map_err(anyhow::Error::msg)?;
         let https = self.https(&zones)?;
+        let is_post_quantum = self.post_quantum.for_members(committee.len()).is_on();
         let deal = Deal { directory: self.dir.clone(), committee, zones, port_base, primes: self.primes() };
         fs::create_dir_all(&self.dir).with_context(|| format!("cannot create {}", self.dir.display()))?;
         #[cfg(debug_assertions)]
         if self.fixture_primes && !self.together && CaAlgorithm::of(dealer) == CaAlgorithm::Rsa {
-            return deal.run_choosing(self.post_quantum.is_on(), https.as_ref(), &|what| progress.tell(what));
+            return deal.run_choosing(is_post_quantum, https.as_ref(), &|what| progress.tell(what));
         }
-        let choices =
-            Choices { authority_dealer: dealer, is_post_quantum: self.post_quantum.is_on(), https: https.as_ref() };
+        let choices = Choices { authority_dealer: dealer, is_post_quantum, https: https.as_ref() };
         found_locally(deal, choices, &|what| progress.tell(what))
     }
 

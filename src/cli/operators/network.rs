@@ -275,7 +275,8 @@ impl PlanArgs {
         let (registry, new_key) = match &self.registry {
             Some(public) => (public.to_string(), None),
             None => {
-                let key = self.post_quantum.registry_key();
+                let has_keys = cards.iter().all(|card| card.post_quantum_key().is_some());
+                let key = self.post_quantum.for_members(cards.len()).only_if(has_keys).registry_key();
                 (RegistryKey::from(&key).to_string(), Some(key))
             }
         };
@@ -293,6 +294,7 @@ impl PlanArgs {
             let _ = writeln!(notes, "warning: {warning}");
         }
         let (plan, text) = written.build().and_then(https::authorize_members).map_err(|error| self.locate(error))?;
+        self.post_quantum.check(&plan).map_err(wrong)?;
         let mut rollback = Rollback::default();
         if let Some(key) = new_key {
             let path = self.out.with_extension("registry.key");
@@ -575,7 +577,8 @@ fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure
     );
     let json = json!({
         "result": "joined", "cluster": file.display().to_string(),
-        "fingerprint": cluster.fingerprint(), "full_fingerprint": fingerprint,
+        "fingerprint": cluster.fingerprint(), "full_fingerprint": cluster.full_fingerprint().marked(),
+        "published_fingerprint": fingerprint,
     });
     Ok(Report::accepted(text, json))
 }
@@ -630,8 +633,7 @@ fn address_mismatch(plan: &Plan, Card { facts, .. }: &Card) -> Option<String> {
 /// Warnings about the members' addresses and keys, one per line. A plan from an earlier release may have addresses that
 /// `network plan` rejects.
 fn member_warnings(plan: &Plan) -> String {
-    let is_intended = plan.registry.is_post_quantum() || plan.members.iter().any(|it| it.post_quantum_key().is_some());
-    let obstacle = plan.post_quantum_obstacle().filter(|_| is_intended);
+    let obstacle = plan.post_quantum_obstacle().filter(|_| plan.rules >= rules::WITH_POST_QUANTUM_KEYS);
     let obstacle = obstacle.map(|obstacle| format!("the cluster will not be post-quantum: {obstacle}"));
     let warnings = [addresses::check_cluster(&plan.members).err(), addresses::family_warning(&plan.members), obstacle];
     let mismatches = plan.members.iter().map(|card| address_mismatch(plan, card));

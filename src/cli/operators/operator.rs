@@ -357,9 +357,13 @@ fn report(card: &Card) -> Report {
         "card": text, "fingerprint": fingerprint.short(), "full_fingerprint": fingerprint.to_string(),
         "name": facts.name, "dns": facts.dns.to_string(), "http": facts.http, "peers": facts.peers,
     });
-    let shown = format!(
+    let mut shown = format!(
         "{text}\n\nfingerprint  {fingerprint}\nname         {}\nDNS          {}\nHTTP API     {}\npeers        {}\n",
         facts.name, facts.dns, facts.http, facts.peers
     );
+    if card.post_quantum_key().is_some() {
+        let earlier = card.clone().without_post_quantum_key().full_fingerprint();
+        shown += &format!("\nClusters before version 20 of the protocol show the card as {earlier}.\n");
+    }
     Report::accepted(shown, json)
 }

@@ -148,10 +148,12 @@ impl Args {
         if let Some(settings) = &settings {
             sections.push(delegations::section(client, settings, version, &guides, &mut agenda));
             sections.push(approval_keys::section(settings, &names));
+            let is_changing =
+                procedures.as_ref().is_ok_and(|it| it.epoch.as_ref().is_some_and(|it| it.transition.is_some()));
+            sections.push(post_quantum::section(client, settings, version, is_changing, &mut agenda));
             #[cfg(feature = "server")]
             sections.extend(self.replica.section(client, settings, &mut agenda).await);
         }
-        sections.extend(post_quantum::section(client, &mut agenda));
         found.extend(sections.iter().flat_map(|section| section.troubles.clone()));
         found.extend(unread.map(|error| Problem::ranked(Rank::Symptom, sections::incomplete(&error))));
         if let Some(moved) = agenda.moved.take() {

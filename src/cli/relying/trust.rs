@@ -274,7 +274,11 @@ fn report(client: &Client, file: &Path, result: &str) -> Report {
             format!("revision {}, epoch {}, proven as of {time}", proven.revision(), client.epoch())
         },
     );
-    let anchor = client.anchor();
+    // The client may have replaced that file with the post-quantum one.
+    let anchor = &Cluster::load(file).unwrap_or_else(|_| client.anchor().clone());
+    let in_use = client.anchor().is_post_quantum().then(|| client.anchor().fingerprint());
+    let replaced = in_use.as_ref().filter(|_| !anchor.is_post_quantum());
+    let replaced = replaced.map(|it| format!("Commands use the post-quantum cluster file instead, which is {it}.\n"));
     let is_signed = anchor.signers == anchor.committee.everybody();
     let caveat = match is_signed || anchor.is_post_quantum() {
         true => "",
@@ -284,9 +288,10 @@ fn report(client: &Client, file: &Path, result: &str) -> Report {
         }
     };
     let text = format!(
-        "cluster {}, in {}\n{caveat}configuration: {source}\n\n{}\nzones: {}\nByzantine faults tolerated: {}\n",
-        client.anchor().full_fingerprint().marked(),
+        "cluster {}, in {}\n{caveat}{}configuration: {source}\n\n{}\nzones: {}\nByzantine faults tolerated: {}\n",
+        anchor.full_fingerprint().marked(),
         file.display(),
+        replaced.unwrap_or_default(),
         table(["replica", "API", "DNS", "link key", "name"], rows),
         described.collect::<Vec<_>>().join(", "),
         cluster.committee,
@@ -299,10 +304,11 @@ fn report(client: &Client, file: &Path, result: &str) -> Report {
     let json = json!({
         "result": result,
         "authorities": known.as_ref().map(authorities::to_json),
-        "fingerprint": client.anchor().fingerprint(),
-        "full_fingerprint": client.anchor().full_fingerprint().marked(),
+        "fingerprint": anchor.fingerprint(),
+        "full_fingerprint": anchor.full_fingerprint().marked(),
         "signed": is_signed,
-        "post_quantum": anchor.is_post_quantum(),
+        "post_quantum": in_use.is_some(),
+        "post_quantum_fingerprint": in_use,
         "network": cluster.network,
         "file": file.display().to_string(),
         "epoch": client.epoch(),

@@ -107,7 +107,7 @@ pub fn with_joined_file(cluster: Cluster) -> Result<Cluster, Failure> {
 
 /// Fails if the client's saved post-quantum cluster file is damaged.
 pub fn check_state(client: &Client) -> Result<(), Failure> {
-    let advice = "To replace it, run `torrens trust add URL --fingerprint …` with the post-quantum fingerprint";
+    let advice = "If it is damaged, run `torrens trust add URL --fingerprint …` with the post-quantum fingerprint";
     client.state_error().map_or(Ok(()), |error| Err(Failure::Usage(format!("{error}. {advice}"))))
 }
 

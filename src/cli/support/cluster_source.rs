@@ -6,6 +6,7 @@ use crate::cli::support::output::Failure;
 use torrens_client::fetch::fetch;
 use torrens_client::internal::post_quantum;
 use torrens_client::{Client, Cluster, input};
+use torrens_core::internal::Fingerprint;
 use torrens_registry::governance::member::check_address;
 
 pub enum Source {
@@ -51,6 +52,15 @@ impl Source {
         }
     }
 
+    /// Whether the server says that its cluster is post-quantum. Nothing authenticates that.
+    #[cfg(feature = "server")]
+    pub async fn offers_post_quantum_file(&self) -> bool {
+        let Self::Url(url) = self else { return false };
+        // The URL may name `cluster.toml` itself.
+        let text = fetch(&format!("http://{}", api_address(url)), &format!("/{}", post_quantum::FILE)).await;
+        text.is_ok_and(|text| Cluster::read(&text, Path::new(url)).is_ok_and(|it| it.is_post_quantum()))
+    }
+
     /// Asks the server for the current configuration, because the founding addresses in the file may all be gone.
     pub async fn update(&self, client: &Client) {
         if let Self::Url(url) = self
@@ -61,11 +71,15 @@ impl Source {
     }
 }
 
-/// The server's `cluster.toml` if it has this fingerprint, and otherwise its post-quantum cluster file, if it has one.
+/// The server's `cluster.toml` if it has this fingerprint or only it can have one so short, and otherwise its post-quantum cluster file, if it has one.
 async fn download(url: &str, fingerprint: Option<&str>) -> Result<String, Failure> {
     let original = fetch(url, "/cluster.toml").await.map_err(Failure::Usage)?;
     let cluster = Cluster::read(&original, Path::new(url)).ok();
-    if cluster.zip(fingerprint).is_some_and(|(cluster, text)| cluster.has_fingerprint(text) == Ok(true)) {
+    let is_short = |text| input::fingerprint::read(text, Fingerprint::SHORT).is_ok();
+    if cluster
+        .zip(fingerprint)
+        .is_some_and(|(cluster, text)| cluster.has_fingerprint(text) == Ok(true) || is_short(text))
+    {
         return Ok(original);
     }
     Ok(fetch(url, &format!("/{}", post_quantum::FILE)).await.unwrap_or(original))

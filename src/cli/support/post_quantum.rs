@@ -6,21 +6,45 @@ use rand_core::OsRng;
 
 use super::cluster::public_key;
 use torrens_ceremony::card::{CardError, Facts};
+use torrens_ceremony::plan::Plan;
 use torrens_ceremony::{Card, MemberKeys};
 use torrens_client::keyfile;
 use torrens_core::internal::OwnerKey;
+use torrens_registry::internal::post_quantum::MAX_ROSTER_MEMBERS;
 use torrens_server::internal::RegistryKey;
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct PostQuantumArgs {
-    /// Use ML-DSA beside the curve keys (for tests)
-    #[arg(long, hide = true)]
-    post_quantum: bool,
+    /// Use only curve keys, as releases up to 0.1.2 do. Whoever breaks the curves then owns the register. By default,
+    /// clusters of up to 13 members also use ML-DSA, which makes blocks about ten times as large
+    #[arg(long)]
+    no_post_quantum: bool,
 }
 
 impl PostQuantumArgs {
     pub fn is_on(self) -> bool {
-        self.post_quantum
+        !self.no_post_quantum
+    }
+
+    /// Turns it off unless `is_possible`, so that a cluster without a roster keeps the keys that released programs read.
+    #[must_use]
+    pub fn only_if(self, is_possible: bool) -> Self {
+        Self { no_post_quantum: self.no_post_quantum || !is_possible }
+    }
+
+    #[must_use]
+    pub fn for_members(self, count: usize) -> Self {
+        self.only_if(count <= MAX_ROSTER_MEMBERS)
+    }
+
+    /// Fails if the user asked for curve keys, but `plan` is post-quantum.
+    pub fn check(self, plan: &Plan) -> Result<(), &'static str> {
+        match self.no_post_quantum && plan.is_post_quantum() {
+            true => Err(
+                "--no-post-quantum has no effect with a post-quantum registry key: pass a curve key with --registry",
+            ),
+            false => Ok(()),
+        }
     }
 
     pub fn card(self, facts: Facts, keys: &MemberKeys) -> Result<Card, CardError> {

@@ -10,29 +10,54 @@ use crate::crypto::digest::Digest;
 ///
 /// With 80 bits, the author of a plan or a card could find two with one fingerprint in about 2^40 attempts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Fingerprint(pub [u8; 20]);
+pub struct Fingerprint(pub [u8; 20], Halves);
+
+/// Whether releases up to 0.1.2 know the first half as a fingerprint of its own.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Halves {
+    Separate,
+    Indivisible,
+}
 
 impl Fingerprint {
     /// The bytes that releases up to 0.1.2 print and accept.
     pub const SHORT: usize = 10;
 
     pub fn of(digest: &Digest) -> Self {
-        Self(std::array::from_fn(|at| digest.0[at]))
+        std::array::from_fn(|at| digest.0[at]).into()
+    }
+
+    /// For something that no such release knows. Every form of it has all bits.
+    pub fn indivisible(digest: &Digest) -> Self {
+        Self(Self::of(digest).0, Halves::Indivisible)
+    }
+
+    pub fn has_short_form(&self) -> bool {
+        self.1 == Halves::Separate
     }
 
     /// The first 80 bits, for released JSON fields and for text that replicas of different releases must agree on.
     pub fn short(&self) -> String {
-        groups(&self.0[..Self::SHORT], " ")
+        if self.has_short_form() { groups(&self.0[..Self::SHORT], " ") } else { self.to_string() }
     }
 
     /// All bits, with a slash after the part that earlier releases accept.
     pub fn marked(&self) -> String {
-        format!("{} / {}", self.short(), groups(&self.0[Self::SHORT..], " "))
+        match self.1 {
+            Halves::Separate => format!("{} / {}", self.short(), groups(&self.0[Self::SHORT..], " ")),
+            Halves::Indivisible => self.to_string(),
+        }
     }
 
     /// All bits as one word.
     pub fn hyphenated(&self) -> String {
         groups(&self.0, "-")
+    }
+}
+
+impl From<[u8; 20]> for Fingerprint {
+    fn from(bytes: [u8; 20]) -> Self {
+        Self(bytes, Halves::Separate)
     }
 }
 

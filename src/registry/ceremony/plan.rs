@@ -158,11 +158,10 @@ impl Plan {
             Some(format!("that needs protocol version {}", rules::WITH_POST_QUANTUM_KEYS))
         } else if self.members.len() > MAX_ROSTER_MEMBERS {
             Some(format!("it has more than {MAX_ROSTER_MEMBERS} members"))
-        } else if !self.registry.is_post_quantum() {
-            Some("its registry key is a curve key".into())
-        } else {
-            let card = self.members.iter().find(|card| card.post_quantum_key().is_none())?;
+        } else if let Some(card) = self.members.iter().find(|card| card.post_quantum_key().is_none()) {
             Some(format!("the card of {} has no post-quantum key", card.facts.name))
+        } else {
+            (!self.registry.is_post_quantum()).then(|| "its registry key is a curve key".into())
         }
     }
 

@@ -23,6 +23,7 @@ use torrens::zone::name::Name;
 use super::Fleet;
 use super::client::{Account, curl, leaf, resource};
 use crate::support::owner::NAME;
+use crate::support::testbed::CURVES;
 
 /// Answers every order with `chain`, postpones renewals, and pretends to revoke.
 fn lie(path: &str, chain: &str) -> Response<String> {
@@ -70,7 +71,8 @@ fn impersonate(fleet: &Fleet, chain: String) -> Runtime {
 
 #[test]
 fn a_byzantine_replica_cannot_substitute_a_certificate_delay_renewal_or_fake_a_revocation() {
-    let mut fleet = Fleet::new();
+    // The liar has no member key.
+    let mut fleet = Fleet::with_options(&[CURVES]);
     fleet.start("--key alice.key");
     let account = Account::new(&fleet, 1, Some("default"));
     let old = account.issue(&fleet, &[NAME], None);

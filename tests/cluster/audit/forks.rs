@@ -4,10 +4,10 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{audit, command, plan_from, proven, set, with_title};
+use super::{audit, command, plan_from, proven, set, with_title_in};
 use crate::support::owner::NAME;
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, copy_folder};
+use crate::support::testbed::{CURVES, Testbed, copy_folder};
 use torrens::client::report::receipt::Receipt;
 use torrens::replica::heads::SignedHead;
 use torrens_replica::signed_state::root_to_text;
@@ -21,7 +21,7 @@ fn prove(bed: &Testbed, file: &str) -> SignedHead {
 
 #[test]
 fn a_second_history_is_recorded_whatever_else_fails() {
-    let mut bed = with_title();
+    let mut bed = with_title_in(Testbed::start(&[CURVES]));
     bed.stop();
     copy_folder(&bed.dir(), bed.file("copy").as_ref());
     bed.start_again();

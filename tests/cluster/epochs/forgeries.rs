@@ -16,7 +16,7 @@ use torrens_server::audit::evidence::Evidence;
 use super::members::{containing, parse};
 use super::{with_title, write};
 use crate::support::owner::NAME;
-use crate::support::testbed::Testbed;
+use crate::support::testbed::{CURVES, Testbed};
 
 struct Key(HeadPublic, Vec<HeadSecret>);
 
@@ -33,7 +33,7 @@ impl Key {
 
 #[test]
 fn a_replaced_key_proves_nothing_after_its_replacement() {
-    let bed = &with_title(Testbed::start(&[]));
+    let bed = &with_title(Testbed::start(&[CURVES]));
     let genesis = Genesis::from_bytes(&fs::read(bed.path("replica-0/genesis")).unwrap()).unwrap();
     let share = |id| {
         let secrets = SecretBundle::read(&bed.path(&format!("replica-{id}/secrets.key"))).unwrap();

@@ -22,7 +22,6 @@ use torrens_client::Cluster;
 use torrens_client::internal::post_quantum::{ATTESTED_PROOF_PATH, AttestedProof, saved_file};
 use torrens_machine::genesis::Genesis;
 use torrens_machine::storage::signed_state::SignedState;
-use torrens_registry::governance::card::Card;
 use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_runtime::shares::ShareDirectory;
 use torrens_server::internal::StateFile;
@@ -32,7 +31,7 @@ use super::{with_title, write};
 use crate::support::owner::NAME;
 use crate::support::process::{Process, Run};
 use crate::support::successor::Successor;
-use crate::support::testbed::{Testbed, copy_folder, torrens};
+use crate::support::testbed::{CURVES, Testbed, copy_folder, torrens};
 use crate::support::{Steps, eventually};
 
 const FILE: &str = "bed/replica-0/cluster-pq.toml";
@@ -58,8 +57,10 @@ impl Testbed {
 
     /// Returns the fingerprint of the new cluster file.
     fn migrate(&self) -> String {
+        containing(self.run("status").out, "proposal new registry-key registry.key").unwrap();
         self.generate_key("registry", "--post-quantum");
         self.pass("registry-key registry.key", &[]);
+        containing(self.run("status").out, "proposal new post-quantum").unwrap();
         self.pass("post-quantum", &[]);
         self.await_epoch(1, &[0, 1, 2, 3]);
         self.fingerprint(&[0, 1, 2, 3])
@@ -99,7 +100,7 @@ impl Testbed {
 #[test]
 fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
     let mut steps = Steps::new();
-    let bed = &with_title(Testbed::start(&[]));
+    let bed = &with_title(Testbed::start(&[CURVES]));
     let thief = bed.key("thief");
     let public = Genesis::from_bytes(&fs::read(bed.path("replica-0/genesis")).unwrap()).unwrap().heads;
     let shares = [0, 1, 2].map(|replica| HeadSecret::from_bytes(&bed.secrets(replica).head_share).unwrap());
@@ -128,7 +129,9 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
     write(bed, "migrated", "");
     assert_eq!(bed.json("trust show", &[])["post_quantum"], true);
     let add = format!("trust add {} --out added.toml --fingerprint", bed.address(1, 4));
-    bed.run_local(&format!("{add} {}", &fingerprint[..20])).wrong("expected 40 hexadecimal digits");
+    bed.run_local(&format!("{add} {}", &fingerprint[..20])).wrong("Nothing was changed");
+    bed.run_local(&format!("trust add {FILE} --out added.toml --fingerprint {}", &fingerprint[..20]))
+        .wrong("expected 40");
     bed.run_local(&format!("{add} {fingerprint}")).ok();
     assert_eq!(bed.cluster("added.toml"), bed.cluster(FILE));
 
@@ -173,10 +176,13 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
     stranger.zones[0].name = torrens::zone::name::Name::root();
 
     steps.next("a client does not go back");
-    for damaged in ["", &bed.text("cluster.toml"), &stranger.to_toml()] {
+    for damaged in [&stranger.to_toml(), &bed.text("cluster.toml"), ""] {
         fs::write(&saved, damaged).unwrap();
         bed.run(&format!("title show {NAME}")).wrong("cluster-pq.toml");
         bed.run("verify old.receipt").wrong("cluster-pq.toml");
+        for command in ["join bed/cluster.toml --prepare", "rejoin bed/cluster.toml"] {
+            bed.run_local(&format!("operator {command} --dir missing")).wrong("cluster-pq.toml");
+        }
     }
     bed.run_local(&format!("{add} {fingerprint}")).ok();
     bed.run(&format!("title show {NAME}")).ok();
@@ -186,7 +192,7 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
 #[ignore = "long"]
 fn a_post_quantum_cluster_changes_members_and_is_audited() {
     let mut steps = Steps::new();
-    let bed = &with_title(Testbed::start(&[]));
+    let bed = &with_title(Testbed::start(&[CURVES]));
     let audit = |name: &str| parse(&bed.run(&format!("audit --once --json --dir {name} --state {name}-state")).ok());
     audit("early");
     bed.run(&format!("title prove {NAME} --out curves.receipt")).ok();
@@ -217,15 +223,12 @@ fn a_post_quantum_cluster_changes_members_and_is_audited() {
 
     steps.next("a member is replaced");
     let path = bed.new_card(4);
-    bed.as_operator(0, &format!("new replace-member 2 {path}"), &[]).refused("a card with a post-quantum key");
-    let facts = member::read_card(&bed.file(&path)).unwrap().facts;
-    let card = Card::post_quantum(facts, &member::read_keys(&bed.path("replica-4")).unwrap()).unwrap();
-    fs::write(bed.file(&path), card.to_string()).unwrap();
+    let card = member::read_card(&bed.file(&path)).unwrap().without_post_quantum_key();
+    bed.as_operator(0, &format!("new replace-member 2 {card}"), &[]).refused("a card with a post-quantum key");
     let id = bed.propose(&format!("replace-member 2 {path}"), &[]);
     bed.as_operator(1, &format!("approve {id} --yes"), &[]).ok();
     bed.as_operator(3, &format!("approve {id} --yes"), &[]).refused("does not match the approval key");
     bed.as_operator(3, &format!("approve {id} --yes {signer}"), &[]).ok();
-    bed.run_local("operator join bed/cluster.toml --dir bed/replica-4 --prepare").wrong("this cluster is post-quantum");
     let mut join = bed.local(&format!("operator join {FILE} --fingerprint {first} --dir bed/replica-4"));
     let newcomer = Process::start(join.stdout(Stdio::null()), &bed.path("replica-4/log"));
     bed.await_epoch(2, &[0, 1, 3, 4]);
@@ -273,7 +276,7 @@ fn a_post_quantum_cluster_changes_members_and_is_audited() {
 #[ignore = "long"]
 fn a_post_quantum_cluster_survives_restores_and_a_forced_recovery() {
     let mut steps = Steps::new();
-    let mut bed = with_title(Testbed::start(&[]));
+    let mut bed = with_title(Testbed::start(&[CURVES]));
     let back_up = |bed: &Testbed, replica: u16, out: &str| {
         bed.await_execution([replica]);
         bed.run_local(&format!("backup --dir bed/replica-{replica} --out {out}")).ok();
@@ -289,7 +292,9 @@ fn a_post_quantum_cluster_survives_restores_and_a_forced_recovery() {
     steps.next("a member returns with a backup from before the migration");
     bed.kill_replica(3);
     restore(&bed, "before", "replica-3");
-    bed.run_local("operator rejoin --dir bed/replica-3").wrong("this cluster is post-quantum");
+    copy_folder(&bed.path("replica-3"), &bed.path("crossing"));
+    let crossing = bed.run_local("operator rejoin --dir bed/crossing");
+    containing(crossing.err.replace(' ', ""), &fingerprint).unwrap();
     let request =
         bed.run_local(&format!("operator rejoin {FILE} --fingerprint {fingerprint} --dir bed/replica-3")).ok();
     fs::write(bed.file("request"), request).unwrap();
@@ -315,8 +320,37 @@ fn a_post_quantum_cluster_survives_restores_and_a_forced_recovery() {
 
 #[test]
 #[ignore = "long"]
+fn clients_with_the_new_file_reject_a_recovery_from_before_the_migration() {
+    let mut bed = with_title(Testbed::start(&[CURVES]));
+    bed.await_execution(1..4);
+    (1..4).for_each(|it| _ = bed.run_local(&format!("backup --dir bed/replica-{it} --out before-{it}")).ok());
+    bed.migrate();
+    write(&bed, "lost", "");
+    fs::copy(bed.file(FILE), bed.file("published.toml")).unwrap();
+    bed.stop();
+    // Operators who have saved the file would not take part.
+    fs::rename(bed.file("torrens"), bed.file("migrated")).unwrap();
+    for replica in 1..4 {
+        let home = bed.path(&format!("replica-{replica}"));
+        fs::remove_dir_all(&home).unwrap();
+        copy_folder(bed.file(&format!("before-{replica}")).as_ref(), &home);
+    }
+    let _running = [1, 2, 3].map(|replica| bed.start_replica(replica));
+    let epoch = bed.recover_by_decision([1, 2, 3]);
+    bed.await_epoch(epoch, &[1, 2, 3]);
+
+    let show = format!("title show {NAME} --timeout 5");
+    for (file, state) in [("published.toml", "new"), ("bed/cluster.toml", "migrated")] {
+        let run = bed.run_local(&format!("{show} --cluster {file} --state {state}"));
+        assert_eq!(run.code, 3, "{run:?}");
+    }
+    assert!(!bed.run(&format!("{show} --state curves")).ok().contains("lost"));
+}
+
+#[test]
+#[ignore = "long"]
 fn a_post_quantum_approval_key_signs_a_decision_before_the_migration() {
-    let mut bed = Testbed::start(&[]);
+    let mut bed = Testbed::start(&[CURVES]);
     bed.as_operator(3, &format!("new approval-key {}", bed.generate_key("offline", "--post-quantum")), &[]).ok();
     bed.as_operator(3, "prove-key --approval-key offline.key", &[]).ok();
     bed.await_execution([1]);
@@ -336,7 +370,7 @@ fn a_post_quantum_approval_key_signs_a_decision_before_the_migration() {
 fn a_cluster_is_post_quantum_from_its_founding() {
     let policy = tempfile::NamedTempFile::new().unwrap();
     fs::write(&policy, "[default]\nopen-to = \"invited\"\n").unwrap();
-    let bed = &Testbed::start(&["--post-quantum", "--policy", policy.path().to_str().unwrap()]);
+    let bed = &Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
     bed.key("alice");
     let code = bed.run("registry invite names.example --key bed/keys/registry.key").ok();
     bed.run(&format!("title register {NAME} --key alice.key --invitation {}", code.trim())).ok();
@@ -361,9 +395,26 @@ fn a_cluster_is_post_quantum_from_its_founding() {
 }
 
 #[test]
+fn a_replica_with_a_later_file_does_not_trust_the_founders() {
+    let bed = &Testbed::start(&[]);
+    bed.kill_replica(3);
+    let mut later = bed.cluster(FILE);
+    later.replicas[0].identity = later.replicas[1].identity;
+    later.replicas[1].identity = bed.cluster(FILE).replicas[0].identity;
+    fs::write(bed.path("replica-3/cluster-pq.toml"), later.to_toml()).unwrap();
+    let _replica = bed.start_replica(3);
+    let links = || bed.get(3, "/metrics").and_then(|metrics| containing(metrics, "\ntorrens_peers_up 0\n"));
+    eventually("the replica's metrics", links);
+    bed.key("alice");
+    bed.run(&format!("title register {NAME} --key alice.key")).ok();
+    write(bed, "unseen", "");
+    links().unwrap();
+}
+
+#[test]
 #[ignore = "long"]
 fn a_successor_starts_only_from_an_attested_state() {
-    let bed = &with_title(Testbed::start(&[]));
+    let bed = &with_title(Testbed::start(&[CURVES]));
     bed.await_execution([0]);
     bed.run_local("backup --dir bed/replica-0 --out before").ok();
     let fingerprint = bed.migrate();

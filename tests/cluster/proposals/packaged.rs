@@ -34,7 +34,6 @@ fn no_command_on_a_packaged_replica_needs_a_path() {
         "proposal approve proposal --yes",
         "proposal withdraw proposal --dir /var/lib/torrens/",
         "proposal prove-key",
-        "operator approve",
         "operator link-key",
         "operator erase-shares",
         "operator rejoin",

@@ -54,7 +54,11 @@ fn an_operator_reviews_what_awaits_it_and_survives_a_mistyped_key() {
 
     steps.next("two members register keys that they cannot use");
     for replica in [2, 3] {
-        let made = bed.as_operator(replica, "new approval-key", &[&bed.key(&format!("typo-{replica}"))]);
+        let made = bed.as_operator(
+            replica,
+            "new approval-key",
+            &[&bed.generate_key(&format!("typo-{replica}"), "--post-quantum")],
+        );
         assert!(made.code == 0 && made.err.contains("prove-key"), "{made:?}");
         bed.as_operator(replica, &format!("approve {skipped} --yes"), &[]).ok();
     }
@@ -62,9 +66,10 @@ fn an_operator_reviews_what_awaits_it_and_survives_a_mistyped_key() {
     expect_awaiting(bed, 0);
 
     steps.next("an offline key proves itself, and then proposes with a reason");
-    bed.as_operator(2, "new approval-key", &[&bed.key("offline")]).ok();
     let member = || bed.json("proposal settings", &[])["members"][2].clone();
-    assert_eq!(member()["previous_approval_key"], member()["block_key"]);
+    let online = member()["previous_approval_key"].clone();
+    bed.as_operator(2, "new approval-key", &[&bed.generate_key("offline", "--post-quantum")]).ok();
+    assert!(online.is_string() && member()["previous_approval_key"] == online);
     let submit = |command: &str| {
         let signed = without_cluster(bed, &format!("proposal {command} --offline --approval-key offline.key")).ok();
         fs::write(bed.file("signed"), signed).unwrap();

@@ -24,7 +24,7 @@ fn an_upgrade_checks_the_replicas_and_newer_kinds_name_their_version() {
     let run = |member, words: &str| Run::of(&mut command(member, words));
     let spawn = |member, words: &str| Process::start(command(member, words).stdout(Stdio::null()), &log);
     let mut plan = torrens();
-    plan.current_dir(folder).args(["network", "plan", "--out", "plan.toml", "--zone"]);
+    plan.current_dir(folder).args(["network", "plan", "--no-post-quantum", "--out", "plan.toml", "--zone"]);
     plan.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/zones/names.example.zone"));
     for member in 0..4 {
         let [dns, http, peers] = [0, 4, 5].map(|offset| ports.base + 20 * member + offset);

@@ -63,12 +63,7 @@ def meet(world: World, zone: str, choices: str) -> None:
             options += f" --fingerprint '{_read_screen(inviter, 'Plan fingerprint: (.*)')[0]}'"
     for member in world.members:
         member.shares[0] = share
-    world.owner.run(f"torrens trust add {_contact(inviter)} && torrens key generate --out owner.key")
-
-
-def _contact(member: Operator) -> str:
-    fingerprint = member.json("torrens trust show")["fingerprint"]
-    return f"http://{member.host.address}:{member.host.http_port} --fingerprint '{fingerprint}'"
+    world.owner.run(f"torrens trust add {inviter.contact()} && torrens key generate --out owner.key")
 
 
 def _change_members(routine: Routine, joins: bool, leaves: bool) -> None:
@@ -80,12 +75,14 @@ def _change_members(routine: Routine, joins: bool, leaves: bool) -> None:
     world.note(f"EVENT {change}")
     if joins:
         newcomer = world.new_operator()
-        joining = _set_up(newcomer, f"join {_contact(author)}")
+        joining = _set_up(newcomer, f"join {author.contact()}")
         change += " " + _read_screen(newcomer, r"add-member (\S+)\n")[0]
     author.run(f"torrens proposal new {change}")
     if leaves:
         world.members.remove(leaver)
     routine.approve_until(lambda now: now["epoch"] > status["epoch"])
+    eventually(lambda: contains(author.run("torrens status"), "still trusts former members"))
+    world.owner.run(f"torrens trust add {author.contact()}")
     if joins:
         _finish(joining)
         world.members.append(newcomer)

@@ -143,6 +143,10 @@ class Routine:
         if command.startswith(("torrens operator", "systemctl")):
             _maintain(member, what, command)
             return "erase-shares" in command
+        if command.startswith("torrens trust add"):
+            address = f"{member.host.address}:{member.host.http_port}"
+            member.run(f"{command.replace('HOST:PORT', address)} {others[0]}")
+            return False
         if command == "torrens proposal review":
             self._review(member)
             return True

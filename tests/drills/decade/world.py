@@ -43,6 +43,16 @@ class Operator:
     def status(self) -> Any:
         return json.loads(self.host.run("torrens status --json", check=False).stdout)
 
+    def contact(self) -> str:
+        """The arguments with which a client or a newcomer gets the current cluster file from this member."""
+
+        def read() -> str:
+            fingerprint = self.status().get("post_quantum", {}).get("fingerprint")
+            assert fingerprint, f"the status of {self.name} has no fingerprint"
+            return f"http://{self.host.address}:{self.host.http_port} --fingerprint '{fingerprint}'"
+
+        return eventually(read)
+
     def seat(self, status: Any) -> int | None:
         return next((int(it["id"]) for it in status["replicas"] if it["name"] == self.name), None)
 

@@ -90,10 +90,11 @@ def secrets_lost(site: Site) -> None:
     assert "has left" not in former.run("torrens status").text
 
     site.approve(author.follow(REPLACE_MEMBER), others[1:])
-    author.send(f"{DIRECTORY}/cluster.toml", member, "cluster.toml")
-    member.follow(JOIN, {EXAMPLE_FINGERPRINT: site.fingerprint()})
+    author.send(f"{DIRECTORY}/cluster-pq.toml", member, "cluster-pq.toml")
+    member.follow(JOIN, {"cluster.toml": "cluster-pq.toml", EXAMPLE_FINGERPRINT: site.fingerprint()})
     member.follow(START_REPLICA)
     site.await_epoch(1)
+    site.update_cluster_file()
     erase_shares(site, others)
     site.await_alerts("RootHoldersLow")
     site.await_fault("has no spare holder", "--reshare --dealers")

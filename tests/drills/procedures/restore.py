@@ -88,7 +88,7 @@ def backup_on_the_same_disk(site: Site) -> None:
     site.await_fault("is on the replica's own disk", "torrens operator check", at=member)
     contains(member.run("torrens operator check --backup /var/backups/torrens", check=False).text, "own disk")
 
-    vault.run("torrens key generate --out approval.key", as_root=False)
+    vault.run("torrens key generate --post-quantum --out approval.key", as_root=False)
     key = vault.run("torrens key show approval.key --checksum", as_root=False).stdout.strip()
     member.run(f"torrens proposal new approval-key {key}")
     member.send("/var/backups/torrens", vault, "mirror")

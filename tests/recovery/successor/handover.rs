@@ -7,13 +7,13 @@ use torrens::directory::rules::NEWEST;
 
 use super::{ALICE, Founders, run};
 use crate::support::replica_tls::{await_https, set_names};
-use crate::support::testbed::Testbed;
+use crate::support::testbed::{CURVES, Testbed};
 
 const HOST: &str = "www.names.example";
 
 #[test]
 fn returning_members_keep_https_and_the_cluster_its_schedules() {
-    let mut bed = Testbed::start(&[]);
+    let mut bed = Testbed::start(&[CURVES]);
     bed.pass("refresh-schedule 30d", &[]);
     bed.pass("root-crl-lifetime --days 1825", &[]);
     bed.pass("member 1 --name another", &[]);

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Scene;
+use crate::support::testbed::CURVES;
 use crate::titles::keys::fronts::{Fronts, Mode};
 use crate::titles::signing::shell;
 
@@ -54,7 +55,7 @@ fn a_compromised_key_is_blocked_until_an_owner_unblocks_it() {
 #[test]
 fn an_owner_learns_of_revocations_that_the_crl_omits() {
     const SERIAL: &str = "4f00000000000000000000000000000000000001";
-    let (scene, watch) = (Scene::start(""), "title watch NAME --once --json");
+    let (scene, watch) = (Scene::start_with(&[CURVES], ""), "title watch NAME --once --json");
     let issue = "cert issue NAME --key a.key --csr tls.csr --out chain.pem";
     let (title, fronts) = (scene.title("full", &[watch]), Fronts::start(&scene.bed));
     fronts.set([Mode::FullCrl(SERIAL); 4]);

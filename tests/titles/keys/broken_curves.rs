@@ -8,7 +8,7 @@ use serde_json::json;
 use super::collusion::{name, network, show_records};
 use super::fronts::Fronts;
 use super::{ALICE, LOOKUP, as_alice, signed_pin, ssh_key};
-use crate::support::testbed::Testbed;
+use crate::support::testbed::{CURVES, Testbed};
 use torrens_client::internal::deeds::{Deed, Encoded};
 use torrens_client::internal::keys::KeyRecord;
 use torrens_client::{PublicKey, Rrset, Rtype, Timestamp, keyfile};
@@ -110,7 +110,7 @@ impl<'a> Attacker<'a> {
 }
 
 fn start(option: &str) -> Testbed {
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start(&[CURVES]);
     bed.generate_key("alice", option);
     as_alice(&bed, "title register", "").ok();
     bed

@@ -10,7 +10,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::fronts::Fronts;
-use super::{ALICE, LOOKUP, as_alice, fingerprint, lookup, signed_pin, ssh_key, testbed};
+use super::{ALICE, LOOKUP, as_alice, curve_testbed, fingerprint, lookup, signed_pin, ssh_key};
 use crate::support::testbed::Testbed;
 use crate::titles::deeds::Dice;
 use torrens_client::internal::deeds::{Chain, Deed, Encoded};
@@ -59,7 +59,7 @@ pub(super) fn show_records(path: &str, body: &mut Value, lines: &[String]) {
 
 #[test]
 fn colluding_replicas_invent_no_key() {
-    let (bed, mut dice) = (testbed(), Dice::new(0));
+    let (bed, mut dice) = (curve_testbed(), Dice::new(0));
     let (fronts, here, folder) = (Fronts::start(&bed), network(&bed), bed.folder.path());
     let [alice, bob, mallory] = ["alice", "bob", "mallory"].map(|it| signer(&bed, it));
     let keys = ["laptop", "desktop", "planted"].map(|it| ssh_key(folder, it, "ed25519"));
@@ -169,7 +169,7 @@ fn colluding_replicas_invent_no_key() {
 
 #[test]
 fn colluding_replicas_invent_no_owner() {
-    let (bed, mut dice) = (testbed(), Dice::new(0));
+    let (bed, mut dice) = (curve_testbed(), Dice::new(0));
     let (fronts, here) = (Fronts::start(&bed), network(&bed));
     let [alice, new, buyer, spare, partner, mallory] =
         ["alice", "new", "buyer", "spare", "partner", "mallory"].map(|it| signer(&bed, it));
@@ -284,7 +284,7 @@ fn colluding_replicas_invent_no_owner() {
 
 #[test]
 fn a_watch_reports_a_chain_only_from_the_users_key() {
-    let bed = testbed();
+    let bed = curve_testbed();
     let fronts = Fronts::start(&bed);
     bed.key("new");
     let [planted, thief] = ["planted", "thief"].map(|it| signer(&bed, it));

@@ -1,7 +1,7 @@
 //! A pin matches for one period of ownership, and never again.
 
 use super::fronts::{Fronts, Mode};
-use super::{ALICE, LOOKUP, as_alice, lookup, pin, signed_pin, ssh_key, testbed};
+use super::{ALICE, LOOKUP, as_alice, curve_testbed, lookup, pin, signed_pin, ssh_key};
 use crate::support::eventually;
 use crate::support::successor::Successor;
 use crate::support::testbed::Testbed;
@@ -57,7 +57,7 @@ pub fn every_change_of_owners_ends_a_pin(bed: &Testbed) {
 #[test]
 #[ignore = "long"]
 fn a_successor_keeps_only_the_current_pin() {
-    let bed = testbed();
+    let bed = curve_testbed();
     bed.key("bob");
     let key = ssh_key(bed.folder.path(), "laptop", "ed25519");
     as_alice(&bed, "key publish", "--for ssh-user laptop.pub").ok();

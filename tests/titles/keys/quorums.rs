@@ -5,7 +5,7 @@ use std::thread;
 
 use super::fronts::Fronts;
 use super::fronts::Mode::{Correct, Down, Lagging, Lying, Old};
-use super::{ALICE, LOOKUP, as_alice, lookup, pin, ssh_key, testbed};
+use super::{ALICE, LOOKUP, as_alice, curve_testbed, lookup, pin, ssh_key};
 use crate::support::eventually;
 use crate::support::owner::Owner;
 use crate::support::process::Run;
@@ -56,7 +56,7 @@ fn stateless_lookup(bed: &Testbed, name: &str, options: &str) -> Run {
 
 #[test]
 fn every_removal_needs_a_quorum_that_intersects_the_lookups() {
-    let bed = testbed();
+    let bed = curve_testbed();
     let fronts = Fronts::start(&bed);
     let owner = Owner::with_key(bed, "alice.key", &["--timeout", TIMEOUT]);
     let bed = &owner.bed;
@@ -134,7 +134,7 @@ fn every_removal_needs_a_quorum_that_intersects_the_lookups() {
 #[test]
 #[ignore = "long"]
 fn a_busy_title_starves_neither_lookups_nor_withdrawals() {
-    let bed = testbed();
+    let bed = curve_testbed();
     let key = ssh_key(bed.folder.path(), "laptop", "ed25519");
     bed.key("bob");
     as_alice(&bed, "title protect", "--delegate bob.key=@:A").ok();

@@ -2,12 +2,12 @@
 
 use super::fronts::Fronts;
 use super::fronts::Mode::{Behind, Correct, Down, Lagging, Lying};
-use super::{ALICE, as_alice, testbed};
+use super::{ALICE, as_alice, curve_testbed};
 use crate::support::testbed::Testbed;
 
 #[test]
 fn owners_do_not_act_on_outdated_keys() {
-    let bed = testbed();
+    let bed = curve_testbed();
     let fronts = Fronts::start(&bed);
     let [thief, _, _] = ["thief", "bob", "new"].map(|name| bed.key(name));
     bed.run("title register bob.names.example --key bob.key").ok();

@@ -20,7 +20,7 @@ use torrens::limits::MAX_KEY_PAGE;
 use super::{NAME, answer};
 use crate::support::eventually;
 use crate::support::process::Run;
-use crate::support::testbed::{Testbed, torrens};
+use crate::support::testbed::{CURVES, Testbed, torrens};
 
 /// One replica's first page.
 fn page(bed: &Testbed, replica: u16, key: &str) -> Result<Value, String> {
@@ -59,7 +59,7 @@ fn a_keys_list_is_complete() {
     let mut text = String::from("$TTL 300\n@ SOA ns.other. h 1 3h 1h 2w 5m\n NS ns.other.\n");
     text.extend((0..=MAX_KEY_PAGE).map(|number| format!("t{number:04} NS ns.other.\n")));
     fs::write(&zone, text).unwrap();
-    let bed = Testbed::start(&["--zone", &format!("names.example.={}", zone.path().display())]);
+    let bed = Testbed::start(&[CURVES, "--zone", &format!("names.example.={}", zone.path().display())]);
     let list = |key: &str| bed.json(&format!("title list --key {key}"), &[]);
 
     let registry = bed.json("title show t0000.names.example", &[])["title"]["owner"].as_str().unwrap().to_owned();

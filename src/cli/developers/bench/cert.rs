@@ -13,7 +13,7 @@ One set of names can have 16 unexpired certificates, so a run with --names 200 s
 
 Examples:
   torrens bench cert
-  torrens bench cert --cluster demo/cluster.toml --concurrency 1,32 --seconds 30 --json")]
+  torrens bench cert --cluster demo/cluster-pq.toml --concurrency 1,32 --seconds 30 --json")]
 pub struct CertArgs {
     #[command(flatten)]
     load: update::Args,

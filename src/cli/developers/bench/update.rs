@@ -37,7 +37,7 @@ Columns:
 
 Examples:
   torrens bench update
-  torrens bench update --cluster demo/cluster.toml --concurrency 64 --seconds 30 --json")]
+  torrens bench update --cluster demo/cluster-pq.toml --concurrency 64 --seconds 30 --json")]
 pub struct Args {
     /// Cluster file [default: start a temporary testbed]
     #[arg(long, value_name = "FILE")]

@@ -113,6 +113,7 @@ pub(super) fn plan(args: &PlanArgs, cards: &[Card], structure: String, dealer: R
         member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
     };
     let (plan, succession) = build_succession(&written, state).map_err(wrong)?;
+    args.post_quantum.check(&plan).map_err(wrong)?;
     bar.finish_and_clear();
     file::write_new(&args.out, written.to_toml().as_bytes(), 0o644).map_err(wrong)?;
     rollback.commit();

@@ -70,8 +70,8 @@ pub(super) async fn verify(
 ) -> anyhow::Result<()> {
     let path = home.join(GENESIS_FILE);
     let bytes = std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(Genesis::network_of(&bytes) == cluster.network, "{} belongs to another cluster", path.display());
     let genesis = Genesis::from_bytes(&bytes)?;
-    ensure!(genesis.network() == cluster.network, "{} belongs to another cluster", path.display());
     cluster.heads = genesis.heads.key();
     let proven = ProvenConfiguration::load_for(&home.join("configuration.json"), &cluster)
         .filter(|proven| proven.configuration().has_replaced_founding_shares(proven.configuration().epoch))

@@ -108,7 +108,7 @@ impl Args {
         let has_secrets = !matches!(keys, KeySource::Backup);
         let file = self.cluster_file(&backups).map_err(usage)?;
         // Saved state would make the client reject a cluster that was restored.
-        let client = Client::new(read_cluster(&file, self.fingerprint.as_deref())?.0, Seen::in_memory());
+        let client = Client::new(read_cluster(&file, self.fingerprint.as_deref(), &self.dir)?.0, Seen::in_memory());
         route_locally(&client, &self.dir);
         let found =
             Examination::new(&self.dir, (&secrets, has_secrets), backups, &client, &self.from, &spinner()).await;
@@ -206,8 +206,8 @@ impl Args {
             return Ok(file);
         }
         backups.with_file("cluster.toml")?.map(trusted_file).or_else(|| file_or_default(None).ok()).context(
-            "found no cluster.toml. Pass a backup with --backup, or download /cluster.toml from any replica and pass it \
-             with --cluster and --fingerprint",
+            "found no cluster.toml. Pass a backup with --backup, or download /cluster-pq.toml, or else /cluster.toml, from \
+             any replica and pass it with --cluster and --fingerprint",
         )
     }
 

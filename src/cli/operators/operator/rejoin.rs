@@ -33,7 +33,7 @@ Examples:
   torrens operator rejoin | tee library.request
   torrens operator rejoin cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3 / 77b1 09de 4a62 c813 5f2e\"")]
 pub struct Args {
-    /// The cluster's original cluster.toml, which every replica serves at /cluster.toml [default: the one in DIR]
+    /// The cluster file, which every replica serves at /cluster-pq.toml, or else at /cluster.toml [default: the one in DIR]
     #[arg(value_name = "FILE")]
     cluster: Option<PathBuf>,
     /// The replica's directory; created if missing
@@ -65,11 +65,11 @@ impl Args {
         let path = self.cluster.clone().unwrap_or_else(|| trusted_file(&self.dir));
         if self.cluster.is_none() && !path.exists() {
             return Err(Failure::Usage(format!(
-                "{} does not exist: download /cluster.toml from any replica, and pass it with its --fingerprint",
+                "{} does not exist: download /cluster-pq.toml, or else /cluster.toml, from any replica, and pass it with its --fingerprint",
                 path.display()
             )));
         }
-        let (cluster, text) = read_cluster(&path, self.fingerprint.as_deref())?;
+        let (cluster, text) = read_cluster(&path, self.fingerprint.as_deref(), &self.dir)?;
         let secrets = self.secrets.load(&self.dir)?;
         become_owner(&self.dir).map_err(|error| Failure::Usage(format!("{error:#}")))?;
         Ok((cluster, text, secrets))

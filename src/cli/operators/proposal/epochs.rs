@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 use super::kinds::Context;
 use super::member::check_addresses;
 use crate::cli::support::output::Failure;
+use torrens_ceremony::Card;
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::committee::ReplicaId;
+use torrens_registry::directory::rules::WITH_POST_QUANTUM_KEYS;
 use torrens_registry::directory::terms::Period;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::epochs::{CancelEpoch, EpochChange, RefreshSchedule};
@@ -154,15 +156,23 @@ impl Deadline {
 }
 
 impl Options {
-    fn change(&self, remove: &[u8], cards: &[String], context: &Context<'_>) -> Result<Change, Failure> {
+    async fn change(&self, remove: &[u8], cards: &[String], context: &Context<'_>) -> Result<Change, Failure> {
         let remove: Vec<ReplicaId> = remove.iter().copied().map(ReplicaId).collect();
-        let add = cards.iter().map(|card| read_card(card, &remove, context)).collect::<Result<_, _>>()?;
+        let mut cards: Vec<Card> =
+            cards.iter().map(|card| read_card(card, &remove, context)).collect::<Result<_, _>>()?;
+        // Replicas of earlier releases cannot read a card with a post-quantum key.
+        let has_keys = cards.iter().any(|card| card.post_quantum_key().is_some());
+        if has_keys && context.client.active_version().await? < WITH_POST_QUANTUM_KEYS {
+            cards = cards.into_iter().map(Card::without_post_quantum_key).collect();
+            eprintln!("note: in this cluster, a card has the fingerprint that `torrens operator card` prints last");
+        }
+        let add = cards.iter().map(Card::to_string).collect();
         Ok(Change::Epoch(EpochChange { remove, add, ..self.deadline.change(self.structure.as_deref())? }))
     }
 }
 
 /// A newcomer may take over the addresses of a member that leaves.
-fn read_card(argument: &str, leaving: &[ReplicaId], context: &Context<'_>) -> Result<String, Failure> {
+fn read_card(argument: &str, leaving: &[ReplicaId], context: &Context<'_>) -> Result<Card, Failure> {
     let card = member::read_card(argument).map_err(|error| Failure::Usage(error.to_string()))?;
     let is_same = |member: &MemberReport| member.approval_key == card.identity || member.link_key == card.link;
     // The replicas refuse a member's own card, with a more helpful reason than its addresses.
@@ -171,24 +181,24 @@ fn read_card(argument: &str, leaving: &[ReplicaId], context: &Context<'_>) -> Re
         check_addresses(context.client.cluster(), leaving, &addresses)
             .map_err(|error| Failure::Usage(format!("the card of {}: {error}", card.facts.name)))?;
     }
-    Ok(card.to_string())
+    Ok(card)
 }
 
 impl AddArgs {
-    pub(super) fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
-        self.options.change(&[], &self.cards, context)
+    pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
+        self.options.change(&[], &self.cards, context).await
     }
 }
 
 impl RemoveArgs {
-    pub(super) fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
-        self.options.change(&self.members, &[], context)
+    pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
+        self.options.change(&self.members, &[], context).await
     }
 }
 
 impl ReplaceArgs {
-    pub(super) fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
-        self.options.change(&[self.member], &[self.card], context)
+    pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
+        self.options.change(&[self.member], &[self.card], context).await
     }
 }
 

@@ -57,7 +57,12 @@ pub(super) enum Kind {
     /// Give every member new shares, and new block and link keys
     Refresh(super::epochs::RefreshArgs),
     /// Require the members' ML-DSA signatures beside their curve signatures
-    #[command(hide = true)]
+    #[command(after_help = "\
+Run `torrens status` first: it names any curve key that must be replaced before. Every replica must be running. The
+migration cannot be undone.
+
+Example:
+  torrens proposal new post-quantum")]
     PostQuantum,
     /// Refresh shares at an interval, or stop doing so
     RefreshSchedule(super::epochs::ScheduleArgs),
@@ -130,9 +135,9 @@ impl Kind {
             Self::Member(args) => args.change(context),
             Self::MemberNames(args) => Ok(args.change()),
             Self::ConfirmDelegation(args) => args.change(context).await,
-            Self::AddMember(args) => args.change(context),
-            Self::RemoveMember(args) => args.change(context),
-            Self::ReplaceMember(args) => args.change(context),
+            Self::AddMember(args) => args.change(context).await,
+            Self::RemoveMember(args) => args.change(context).await,
+            Self::ReplaceMember(args) => args.change(context).await,
             Self::Rejoin(args) => args.change(),
             Self::Structure(args) => args.change(),
             Self::Refresh(args) => args.change(),

@@ -1,29 +1,69 @@
-//! The post-quantum cluster file in `torrens status`.
+//! The post-quantum cluster file in `torrens status`, or the next step towards one.
 
 use serde_json::json;
 
 use super::sections::Section;
 use crate::cli::support::views::agenda::{Agenda, Task};
-use torrens_client::Client;
 use torrens_client::internal::post_quantum::FILE;
+use torrens_client::report::proposals::ConfigurationReport;
+use torrens_client::{Client, Cluster};
+use torrens_registry::directory::rules::WITH_POST_QUANTUM_KEYS;
+use torrens_registry::internal::post_quantum::MAX_ROSTER_MEMBERS;
 
-pub(super) fn section(client: &Client, agenda: &mut Agenda) -> Option<Section> {
-    let current = client.configuration()?.post_quantum_file(client.anchor())?;
-    let fingerprint = current.full_fingerprint().to_string();
-    let is_outdated = current.roster() != client.anchor().roster();
-    if is_outdated {
-        agenda.tasks.push(Task::new(
-            "the cluster file in use still trusts former members".into(),
-            format!(
-                "replace it with `torrens trust add HOST:PORT --fingerprint \"{fingerprint}\" --out FILE`. Operators \
-                 compare that fingerprint, and publish it"
-            ),
-        ));
+/// `is_changing` says whether an epoch change is in progress.
+pub(super) fn section(
+    client: &Client,
+    settings: &ConfigurationReport,
+    version: u16,
+    is_changing: bool,
+    agenda: &mut Agenda,
+) -> Section {
+    let (text, json) = match client.configuration().and_then(|proven| proven.post_quantum_file(client.anchor())) {
+        Some(current) => {
+            let fingerprint = current.full_fingerprint().to_string();
+            let is_outdated = is_outdated(client, &current);
+            agenda.tasks.extend(is_outdated.then(|| replacement(&fingerprint)));
+            let text = format!("is post-quantum. Its current {FILE} has the fingerprint {fingerprint}");
+            (text, json!({ "fingerprint": fingerprint, "outdated": is_outdated }))
+        }
+        None => {
+            let next = next_step(settings, version, is_changing);
+            let text = format!("is not post-quantum, so whoever breaks the curves can rewrite its register. {next}");
+            (text, json!({ "fingerprint": null, "next_step": next }))
+        }
+    };
+    Section { key: "post_quantum", json, text: format!("\nThe cluster {text}.\n"), troubles: Vec::new() }
+}
+
+/// A replica keeps its first file, so the one that `trust add` has saved counts too.
+fn is_outdated(client: &Client, current: &Cluster) -> bool {
+    let saved = client.state_file(FILE).and_then(|file| Cluster::load(&file).ok());
+    saved.iter().chain([client.anchor()]).all(|file| file.roster() != current.roster())
+}
+
+fn replacement(fingerprint: &str) -> Task {
+    Task::new(
+        "the cluster file in use still trusts former members".into(),
+        format!(
+            "run `torrens trust add HOST:PORT --fingerprint \"{fingerprint}\"`. Operators compare that fingerprint, add \
+             `--out {FILE}`, and publish both"
+        ),
+    )
+}
+
+fn next_step(settings: &ConfigurationReport, version: u16, is_changing: bool) -> String {
+    if settings.members.len() > MAX_ROSTER_MEMBERS {
+        format!("Only clusters of up to {MAX_ROSTER_MEMBERS} members can migrate")
+    } else if version < WITH_POST_QUANTUM_KEYS {
+        format!("To migrate, first activate protocol version {WITH_POST_QUANTUM_KEYS}")
+    } else if !settings.registry.is_post_quantum() {
+        "To migrate, first replace the registry key: `torrens key generate --post-quantum --out registry.key`, and then \
+         `torrens proposal new registry-key registry.key`"
+            .into()
+    } else if is_changing {
+        "If the epoch change in progress is the migration, every member must take part in it".into()
+    } else {
+        "To migrate, replace any offline approval key with a post-quantum one, and then run `torrens proposal new post-quantum`"
+            .into()
     }
-    Some(Section {
-        key: "post_quantum",
-        json: json!({ "fingerprint": fingerprint, "outdated": is_outdated }),
-        text: format!("\nThe cluster is post-quantum. Its current {FILE} has the fingerprint {fingerprint}.\n"),
-        troubles: Vec::new(),
-    })
 }

@@ -143,7 +143,8 @@ impl Cluster {
     }
 
     /// The first 80 bits of what people compare to identify the cluster. It follows from the members' keys and the
-    /// genesis, and all else in the file holds if the members signed it.
+    /// genesis, and all else in the file holds if the members signed it. A post-quantum file's has 160 bits, and covers
+    /// the whole file.
     pub fn fingerprint(&self) -> String {
         self.full_fingerprint().short()
     }
@@ -153,7 +154,7 @@ impl Cluster {
     pub fn full_fingerprint(&self) -> Fingerprint {
         // Only curve signatures would protect the rest of the file.
         if self.is_post_quantum() {
-            return Fingerprint::of(&hash("torrens v2 cluster file", &[self.to_toml().as_bytes()]));
+            return Fingerprint::indivisible(&hash("torrens v2 cluster file", &[self.to_toml().as_bytes()]));
         }
         let identities: Vec<u8> = self.replicas.iter().flat_map(|replica| replica.identity.0).collect();
         let structure = self.committee.to_toml();

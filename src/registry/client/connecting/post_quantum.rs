@@ -40,13 +40,10 @@ impl Cluster {
         self.replicas.iter().any(|replica| replica.identity.is_post_quantum())
     }
 
-    /// Unstable: whether the user's text is this cluster's fingerprint. No release has printed a short post-quantum one.
+    /// Unstable: whether the user's text is this cluster's fingerprint.
     #[doc(hidden)]
     pub fn has_fingerprint(&self, text: &str) -> Result<bool, Malformed> {
-        match self.is_post_quantum() {
-            true => fingerprint::matches(text, &self.full_fingerprint().to_string()),
-            false => fingerprint::matches_full_or_short(text, self.full_fingerprint()),
-        }
+        fingerprint::matches_full_or_short(text, self.full_fingerprint())
     }
 
     /// Unstable: its members, if it is post-quantum. A cluster file does not say since when.

@@ -28,11 +28,12 @@ pub fn matches(text: &str, actual: &str) -> Result<bool, Malformed> {
     Ok(read(actual, length).is_ok_and(|actual| actual == given))
 }
 
-/// Unstable: whether the user's text is `actual`, or only its first 80 bits.
+/// Unstable: whether the user's text is `actual`, or its short form.
 ///
 /// The short form suits a cluster, whose operators have published it. Its founders commit to their choices before the
 /// keys are known, so they cannot search for a collision.
 pub fn matches_full_or_short(text: &str, actual: Fingerprint) -> Result<bool, Malformed> {
-    let given = read(text, actual.0.len()).or_else(|error| read(text, Fingerprint::SHORT).map_err(|_| error))?;
+    let short = || read(text, Fingerprint::SHORT).ok().filter(|_| actual.has_short_form());
+    let given = read(text, actual.0.len()).or_else(|error| short().ok_or(error))?;
     Ok(actual.0.starts_with(&given))
 }

@@ -25,7 +25,7 @@ impl Describe for RootSharing {
     fn details(&self) -> Vec<String> {
         vec![format!(
             "sharing {}, which `torrens root holder` must show for your new share",
-            Fingerprint(self.sharing).hyphenated()
+            Fingerprint::from(self.sharing).hyphenated()
         )]
     }
 }

@@ -30,7 +30,7 @@ impl Describe for RootSigners {
     fn details(&self) -> Vec<String> {
         let holders: Vec<String> = self.holders.iter().map(|id| id.0.to_string()).collect();
         let holders = holders.join(", ");
-        let sharing = Fingerprint(self.sharing).hyphenated();
+        let sharing = Fingerprint::from(self.sharing).hyphenated();
         let mut details = self.signed.details();
         details.push(format!("signed by holders {holders} of root {}, with sharing {sharing}", self.root));
         details

@@ -121,7 +121,7 @@ impl Args {
             progress("This member has already accepted the cluster's keys, so the plan can no longer change.");
             return founder.generate_keys(plan).await?.finish().await;
         }
-        let registry = self.registry.clone().map_or_else(|| self.registry_key(&founder), Ok)?;
+        let registry = self.registry.clone().map_or_else(|| self.registry_key(&founder, draft.members.into()), Ok)?;
         let inviter = self.invite(&founder, draft.members)?;
         let roster = inviter.wait_for(|roster| roster.vacancies() == 0).await;
         let (plan, text) = draft.store(&plan_file(dir), &roster.cards(), &registry)?;
@@ -214,11 +214,11 @@ impl Args {
     }
 
     /// Loads or creates the registry key on the storage of the root share, and records that as its first check.
-    fn registry_key(&self, founder: &Founder<'_>) -> Result<RegistryKey, Failure> {
+    fn registry_key(&self, founder: &Founder<'_>, members: usize) -> Result<RegistryKey, Failure> {
         let path = founder.root_share.with_file_name(REGISTRY_KEY);
         let passphrase = || founder.identity.passphrase.clone().ok_or_else(|| UNLOCKED.to_owned());
         if !path.exists() {
-            let key = self.machine.post_quantum.registry_key();
+            let key = self.machine.post_quantum.for_members(members).registry_key();
             if self.lock_registry_key || can_ask() && passphrase().is_ok() && ask_to_lock()? {
                 locked_key::create(&path, &key, &passphrase().map_err(failure)?).map_err(failure)?;
             } else {

@@ -200,7 +200,8 @@ impl<'a> Installation<'a> {
         );
         let json = json!({
             "result": "joined", "cluster": file.display().to_string(), "ds": records.lines().collect::<Vec<_>>(),
-            "fingerprint": cluster.fingerprint(), "full_fingerprint": fingerprint,
+            "fingerprint": cluster.fingerprint(), "full_fingerprint": cluster.full_fingerprint().marked(),
+            "published_fingerprint": fingerprint,
             "trust_command": command(&short), "service": self.setup.service.is_some(),
         });
         Ok(Report::accepted(text, json))

@@ -37,7 +37,8 @@ pub(in crate::cli::operators::network) async fn run(
     check_clock(&cluster, &source).await?;
 
     let (dir, mut home) = (&machine.dir, Home::open(machine)?);
-    home.is_post_quantum = cluster.is_post_quantum();
+    // Other clusters may have members with earlier releases, which cannot read a card with a post-quantum key.
+    home.is_post_quantum = cluster.is_post_quantum() || source.offers_post_quantum_file().await;
     // The genesis is the first file that an admitted member writes.
     let is_admitted = dir.join(GENESIS_FILE).exists();
     let location = (!is_admitted).then(|| home.check_has_no_replica().and_then(|()| home.locate(args))).transpose()?;

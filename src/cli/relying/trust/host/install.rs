@@ -78,7 +78,7 @@ impl Install {
 
         let source = Source::new(self.source.as_deref().unwrap_or(CLUSTER));
         let (cluster, cluster_file) = self.cluster(&source, previous.as_ref()).await?;
-        let file_fingerprint = stored_fingerprint(&cluster);
+        let file_fingerprint = cluster.fingerprint();
         // The client works on a copy of its state until the changes are accepted.
         let state = WorkingCopy::new().map_err(failure)?;
         let client = state.client(cluster);
@@ -181,18 +181,13 @@ impl Install {
             cluster.is_post_quantum()
                 && Cluster::load(CLUSTER.as_ref()).is_ok_and(|it| it.differs_only_in_members(&cluster))
         };
-        match installed.filter(|installed| *installed != stored_fingerprint(&cluster) && !is_update()) {
+        match installed.filter(|installed| *installed != cluster.fingerprint() && !is_update()) {
             Some(other) => {
                 Err(Failure::Usage(format!("the cluster {other} is installed: run `torrens trust uninstall` first")))
             }
             None => Ok((cluster, text)),
         }
     }
-}
-
-/// The form in which later runs compare the installed file. Earlier releases expect the short one.
-fn stored_fingerprint(cluster: &Cluster) -> String {
-    if cluster.is_post_quantum() { cluster.full_fingerprint().to_string() } else { cluster.fingerprint() }
 }
 
 fn plan(

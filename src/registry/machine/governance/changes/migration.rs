@@ -29,6 +29,12 @@ impl Kind for Migration {
     fn preview(&self, snapshot: &Snapshot) -> Preview {
         let mut preview = EpochChange::default().preview(snapshot);
         preview.note("Every member must be running, to announce its post-quantum key. This cannot be undone.");
+        let members = snapshot.configuration().members.len();
+        preview.note(format!(
+            "Blocks grow about tenfold. Each member needs at least {} Mbit/s, and more disk for the log.",
+            (members * members).div_ceil(8)
+        ));
+        preview.note("Titles that curve keys control stay unprotected, including those of an earlier registry key.");
         preview
     }
 }

@@ -6,7 +6,7 @@ import { plain } from "./words.js";
 
 /**
  * @typedef {[purpose: string, command: string]} Command
- * @typedef {{fingerprint: string | null, dns: string}} Cluster Unknown to readers who may not see the cluster's status.
+ * @typedef {{fingerprint: string | null, postQuantum?: string, dns: string}} Cluster Unknown to readers who may not see the cluster's status.
  * @typedef {object} Lookup
  * @property {string} name
  * @property {string} zone
@@ -44,9 +44,11 @@ const download = (path, file) => `curl -fsS${isHttps ? "k" : ""} -o ${file} ${wo
  */
 function trust(cluster) {
   if (!cluster?.fingerprint) return [];
-  const add = `torrens trust add ${isHttps ? "torrens-cluster.toml" : word(location.origin)} --fingerprint ${word(cluster.fingerprint)}`;
-  const command = isHttps ? `${download("/cluster.toml", "torrens-cluster.toml")} && ${add} && torrens trust refresh` : add;
-  return [["First, trust this cluster, after comparing the fingerprint with one its operators publish elsewhere (up to release 0.1.2, pass only the part before the slash)", command]];
+  const add = `torrens trust add ${isHttps ? "torrens-cluster.toml" : word(location.origin)} --fingerprint ${word(cluster.postQuantum ?? cluster.fingerprint)}`;
+  const file = cluster.postQuantum ? "/cluster-pq.toml" : "/cluster.toml";
+  const earlier = cluster.postQuantum ? `use ${cluster.fingerprint.split(" /")[0]} and /cluster.toml` : "pass only the part before the slash";
+  const command = isHttps ? `${download(file, "torrens-cluster.toml")} && ${add} && torrens trust refresh` : add;
+  return [[`First, trust this cluster, after comparing the fingerprint with one its operators publish elsewhere (up to release 0.1.2, ${earlier})`, command]];
 }
 
 /**

@@ -37,7 +37,7 @@ window.addEventListener("hashchange", () => {
 });
 
 follow((next) => {
-  state = { ...next, body: { ...next.body, fingerprint: next.full_fingerprint } };
+  state = { ...next, body: { ...next.body, fingerprint: next.full_fingerprint, postQuantum: next.post_quantum_fingerprint } };
   network.show(next);
   route();
 }, (since, refusal) => network.lost(since, refusal));

@@ -18,6 +18,7 @@ pub struct Telling {
     answer: Answer<NetworkReport>,
     fault_margin: usize,
     fingerprint: Option<Fingerprint>,
+    post_quantum_fingerprint: Option<Fingerprint>,
     /// Seconds since 1970 of the newest sample.
     until: u64,
     samples: VecDeque<Arc<Sample>>,
@@ -127,6 +128,9 @@ struct Told<'a> {
     answer: &'a Answer<NetworkReport>,
     fault_margin: usize,
     full_fingerprint: Option<String>,
+    /// That of the current post-quantum cluster file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    post_quantum_fingerprint: Option<String>,
     series: Series,
 }
 
@@ -150,6 +154,7 @@ impl Recorder {
             answer,
             fault_margin: 0,
             fingerprint: None,
+            post_quantum_fingerprint: None,
             until: self.until,
             samples,
             whole: OnceLock::new(),
@@ -164,9 +169,9 @@ impl Telling {
         Self { fault_margin, ..self }
     }
 
-    /// Adds the cluster's full fingerprint, for which the released [`NetworkReport`] has no field.
-    pub(crate) fn with_fingerprint(self, fingerprint: Option<Fingerprint>) -> Self {
-        Self { fingerprint, ..self }
+    /// Adds the cluster files' full fingerprints, for which the released [`NetworkReport`] has no fields.
+    pub(crate) fn with_fingerprints(self, fingerprint: Option<Fingerprint>, post_quantum: Option<Fingerprint>) -> Self {
+        Self { fingerprint, post_quantum_fingerprint: post_quantum, ..self }
     }
 
     /// With all samples.
@@ -184,6 +189,7 @@ impl Telling {
             answer: &self.answer,
             fault_margin: self.fault_margin,
             full_fingerprint: self.fingerprint.map(|it| it.marked()),
+            post_quantum_fingerprint: self.post_quantum_fingerprint.map(|it| it.to_string()),
             series: self.series(samples),
         };
         serde_json::to_vec(&told).expect("reports of our own types always encode").into()

@@ -198,10 +198,10 @@ impl Watcher {
         };
         let healthy = body.replicas.iter().filter(|replica| replica.answers && replica.behind <= MAX_HEALTHY_LAG);
         let margin = self.margin.of(committee, healthy.map(|replica| ReplicaId(replica.id)).collect());
-        self.recorder
-            .tell(Answer { height, agreed_time, body })
-            .with_fault_margin(margin)
-            .with_fingerprint(api.page_stats.fingerprint)
+        self.recorder.tell(Answer { height, agreed_time, body }).with_fault_margin(margin).with_fingerprints(
+            api.page_stats.fingerprint,
+            api.membership.post_quantum_file().map(|it| it.full_fingerprint()),
+        )
     }
 
     fn note(&mut self, at: Timestamp, what: What) {

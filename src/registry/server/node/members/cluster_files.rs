@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use axum::http::StatusCode;
 
 use crate::config::file;
@@ -35,15 +35,38 @@ pub(crate) fn save(home: &Path, cluster: &Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// For a member that sets up its directory: saves `cluster` if it is post-quantum, and refuses a weaker file than the cluster has.
+/// For a member that sets up its directory: saves a post-quantum `cluster`, unless the saved file is a later one.
+/// With `cluster.toml`, the member crosses like a client.
 pub(crate) fn adopt(home: &Path, cluster: &Cluster, proven: &ProvenConfiguration) -> anyhow::Result<()> {
-    ensure!(
-        cluster.is_post_quantum() || proven.configuration().rosters.is_empty(),
-        "this cluster is post-quantum: download /{FILE} from any replica, and pass it with its --fingerprint"
+    let stored = saved(home, cluster.network);
+    if cluster.is_post_quantum() {
+        let Ok(Some(stored)) = stored else { return save(home, cluster) };
+        let rosters = &proven.configuration().rosters.all;
+        let position = |file: &Cluster| {
+            let own = file.roster()?;
+            rosters.iter().position(|it| it.members == own.members && it.committee == own.committee)
+        };
+        let stored_position = position(&stored).with_context(|| {
+            let path = home.join(FILE);
+            format!(
+                "{}: this cluster never had these members. Delete it if its fingerprint is not a published one",
+                path.display()
+            )
+        })?;
+        return if stored == *cluster || position(cluster) < Some(stored_position) {
+            Ok(())
+        } else {
+            save(home, cluster)
+        };
+    }
+    let is_missing = stored?.is_none();
+    let Some(crossed) = proven.post_quantum_file(cluster).filter(|_| is_missing) else { return Ok(()) };
+    tracing::warn!(
+        "this cluster is post-quantum, but only curve keys vouch for the given file. Check that its members publish the \
+         fingerprint {}",
+        crossed.full_fingerprint()
     );
-    let is_saved =
-        !cluster.is_post_quantum() || saved(home, cluster.network).is_ok_and(|it| it.as_ref() == Some(cluster));
-    if is_saved { Ok(()) } else { save(home, cluster) }
+    save(home, &crossed)
 }
 
 /// The text of `cluster.toml`. That is `text`, unless the member was given the post-quantum file.
