@@ -1,14 +1,17 @@
-//! The options with which founders choose whether their cluster is post-quantum.
+//! Whether a member sets up its replica for a post-quantum cluster.
 
 use std::path::Path;
 
 use rand_core::OsRng;
 
-use super::cluster::public_key;
+use super::cluster::{JOINED_STATE, public_key};
+use super::output::Failure;
 use torrens_ceremony::card::{CardError, Facts};
 use torrens_ceremony::plan::Plan;
 use torrens_ceremony::{Card, MemberKeys};
-use torrens_client::keyfile;
+use torrens_client::internal::post_quantum::{FILE, saved_file};
+use torrens_client::seen::folder_of_user;
+use torrens_client::{Cluster, keyfile};
 use torrens_core::internal::OwnerKey;
 use torrens_registry::internal::post_quantum::MAX_ROSTER_MEMBERS;
 use torrens_server::internal::RegistryKey;
@@ -63,4 +66,20 @@ pub fn registry_key(text: &str) -> Result<RegistryKey, String> {
         (Err(_), Some(Ok(key))) if key.public().is_post_quantum() => Ok(RegistryKey::from(&key)),
         (key, _) => key.map(RegistryKey::from),
     }
+}
+
+/// Replaces `cluster.toml` with the post-quantum file in one of `homes`, in the machine's client state or in the user's.
+pub fn prefer_saved<'h>(cluster: Cluster, homes: impl IntoIterator<Item = &'h Path>) -> Result<Cluster, Failure> {
+    if cluster.is_post_quantum() {
+        return Ok(cluster);
+    }
+    let states = [Some(JOINED_STATE.into()), folder_of_user()].into_iter().flatten();
+    let in_states = states.map(|state| saved_file(&state, cluster.network));
+    for file in homes.into_iter().map(|home| home.join(FILE)).chain(in_states) {
+        if let Some(saved) = cluster.saved_replacement(&file)? {
+            eprintln!("using {}, with the fingerprint {}", file.display(), saved.full_fingerprint());
+            return Ok(saved);
+        }
+    }
+    Ok(cluster)
 }

@@ -180,8 +180,14 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
         fs::write(&saved, damaged).unwrap();
         bed.run(&format!("title show {NAME}")).wrong("cluster-pq.toml");
         bed.run("verify old.receipt").wrong("cluster-pq.toml");
-        for command in ["join bed/cluster.toml --prepare", "rejoin bed/cluster.toml"] {
-            bed.run_local(&format!("operator {command} --dir missing")).wrong("cluster-pq.toml");
+        let curves = bed.cluster("bed/cluster.toml").full_fingerprint().hyphenated();
+        for command in [
+            "operator join bed/cluster.toml --prepare --dir missing",
+            "operator rejoin bed/cluster.toml --dir missing",
+            "operator recover --cluster bed/cluster.toml --keys bed/replica-0 --dry-run --dir missing",
+            &format!("network join http://{} --fingerprint {curves} --dir missing", bed.address(1, 4)),
+        ] {
+            bed.run_local(command).wrong("cluster-pq.toml");
         }
     }
     bed.run_local(&format!("{add} {fingerprint}")).ok();

@@ -9,11 +9,9 @@ use serde_json::json;
 use crate::cli;
 use crate::cli::operators::carry_over::SettingsArgs;
 use crate::cli::operators::log;
-use crate::cli::support::cluster::JOINED_STATE;
 use crate::cli::support::output::{self, Failure, Report};
+use crate::cli::support::post_quantum::prefer_saved;
 use crate::cli::support::signals::stop;
-use torrens_client::internal::post_quantum;
-use torrens_client::seen::folder_of_user;
 use torrens_client::{Cluster, input};
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::member::check_address;
@@ -66,8 +64,8 @@ pub(super) fn api_address(text: &str) -> Result<String, String> {
     check_address(text).map(|()| text.into())
 }
 
-/// Reads a cluster file for the replica in `home`, and also returns its text. A saved post-quantum file replaces `cluster.toml`.
-pub(super) fn read_cluster(file: &Path, fingerprint: Option<&str>, home: &Path) -> Result<(Cluster, String), Failure> {
+/// Reads a cluster file. Also returns its text.
+pub(super) fn read_cluster(file: &Path, fingerprint: Option<&str>) -> Result<(Cluster, String), Failure> {
     let (cluster, text) = Cluster::restore(&input::read_text(file)?, file)?;
     let path = file.display();
     if cluster.signers != cluster.committee.everybody() && !cluster.is_post_quantum() {
@@ -80,17 +78,6 @@ pub(super) fn read_cluster(file: &Path, fingerprint: Option<&str>, home: &Path) 
     {
         let found = cluster.full_fingerprint().marked();
         return Err(Failure::Usage(format!("{path}: the cluster's fingerprint is {found}, not {expected}")));
-    }
-    let states = [Some(JOINED_STATE.into()), folder_of_user()].into_iter().flatten();
-    let saved_files = states.map(|state: PathBuf| post_quantum::saved_file(&state, cluster.network));
-    for saved in [home.join(post_quantum::FILE)].into_iter().chain(saved_files) {
-        if !cluster.is_post_quantum()
-            && let Some(replacement) = cluster.saved_replacement(&saved)?
-        {
-            eprintln!("using {}, with the fingerprint {}", saved.display(), replacement.full_fingerprint());
-            let text = replacement.to_toml();
-            return Ok((replacement, text));
-        }
     }
     Ok((cluster, text))
 }
@@ -111,7 +98,8 @@ impl Args {
     }
 
     async fn prepare(&self) -> Result<ReplicaId, Failure> {
-        let (cluster, text) = read_cluster(&self.cluster, self.fingerprint.as_deref(), &self.dir)?;
+        let (cluster, text) = read_cluster(&self.cluster, self.fingerprint.as_deref())?;
+        let cluster = prefer_saved(cluster, [self.dir.as_path()])?;
         let settings = self.settings.read()?;
         eprintln!("joining the cluster {}", cluster.full_fingerprint().marked());
         let newcomer = Newcomer {

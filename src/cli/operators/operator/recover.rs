@@ -24,6 +24,7 @@ use crate::cli::operators::setup::service::Service;
 use crate::cli::support::cluster::file_or_default;
 use crate::cli::support::local_replica::route_locally;
 use crate::cli::support::output::{Exit, Failure, Report, readable};
+use crate::cli::support::post_quantum::prefer_saved;
 use crate::cli::support::spinner::spinner;
 use crate::cli::support::views::problems::{sentence, statement};
 use crate::cli::support::{packaged, prompt};
@@ -67,7 +68,7 @@ pub struct Args {
     /// A backup, or a directory of backups; may be repeated [default: where backups were last made, and the package's]
     #[arg(long, value_name = "DIR")]
     backup: Vec<PathBuf>,
-    /// The cluster's original cluster.toml [default: the one in DIR or in a backup, or from `torrens trust add`]
+    /// The cluster's cluster-pq.toml, or else its original cluster.toml [default: the one in DIR or in a backup, or from `torrens trust add`]
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
     /// Expected cluster fingerprint, as published by the operators
@@ -107,8 +108,10 @@ impl Args {
         let (secrets, keys) = self.load_secrets(&backups)?;
         let has_secrets = !matches!(keys, KeySource::Backup);
         let file = self.cluster_file(&backups).map_err(usage)?;
-        // Saved state would make the client reject a cluster that was restored.
-        let client = Client::new(read_cluster(&file, self.fingerprint.as_deref(), &self.dir)?.0, Seen::in_memory());
+        let (cluster, _) = read_cluster(&file, self.fingerprint.as_deref())?;
+        let homes = [self.dir.as_path()].into_iter().chain(backups.of_cluster(cluster.network));
+        // Other saved state would make the client reject a cluster that was restored.
+        let client = Client::new(prefer_saved(cluster, homes)?, Seen::in_memory());
         route_locally(&client, &self.dir);
         let found =
             Examination::new(&self.dir, (&secrets, has_secrets), backups, &client, &self.from, &spinner()).await;

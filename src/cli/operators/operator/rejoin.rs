@@ -10,6 +10,7 @@ use super::join::{api_address, read_cluster};
 use crate::cli::operators::secrets::SecretsArgs;
 use crate::cli::support::output::{self, Failure, Report};
 use crate::cli::support::packaged;
+use crate::cli::support::post_quantum::prefer_saved;
 use crate::cli::support::views::problems::{sentence, statement};
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::diagnosis::Trouble;
@@ -69,7 +70,8 @@ impl Args {
                 path.display()
             )));
         }
-        let (cluster, text) = read_cluster(&path, self.fingerprint.as_deref(), &self.dir)?;
+        let (cluster, text) = read_cluster(&path, self.fingerprint.as_deref())?;
+        let cluster = prefer_saved(cluster, [self.dir.as_path()])?;
         let secrets = self.secrets.load(&self.dir)?;
         become_owner(&self.dir).map_err(|error| Failure::Usage(format!("{error:#}")))?;
         Ok((cluster, text, secrets))

@@ -13,6 +13,7 @@ use crate::cli::operators::network::{MachineArgs, now, wrong};
 use crate::cli::operators::setup::key_copy;
 use crate::cli::support::cluster_source::{Source, api_address};
 use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::post_quantum::prefer_saved;
 use torrens_client::seen::Seen;
 use torrens_client::{Client, Cluster};
 use torrens_server::node::ceremony::GENESIS_FILE;
@@ -34,6 +35,7 @@ pub(in crate::cli::operators::network) async fn run(
     };
     let source = Source::new(url);
     let (cluster, text) = source.read(Some(&fingerprint)).await?;
+    let cluster = prefer_saved(cluster, [machine.dir.as_path()])?;
     check_clock(&cluster, &source).await?;
 
     let (dir, mut home) = (&machine.dir, Home::open(machine)?);

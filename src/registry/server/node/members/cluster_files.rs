@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use axum::http::StatusCode;
 
 use crate::config::file;
@@ -41,23 +41,18 @@ pub(crate) fn adopt(home: &Path, cluster: &Cluster, proven: &ProvenConfiguration
     let stored = saved(home, cluster.network);
     if cluster.is_post_quantum() {
         let Ok(Some(stored)) = stored else { return save(home, cluster) };
+        ensure!(
+            ProvenConfiguration::verify_for(proven.as_bytes(), &stored).is_ok(),
+            "{}: its members have not signed the configuration that the cluster offers. Pass a current address with --from, \
+             or delete the file if its fingerprint is not a published one",
+            home.join(FILE).display()
+        );
         let rosters = &proven.configuration().rosters.all;
         let position = |file: &Cluster| {
             let own = file.roster()?;
             rosters.iter().position(|it| it.members == own.members && it.committee == own.committee)
         };
-        let stored_position = position(&stored).with_context(|| {
-            let path = home.join(FILE);
-            format!(
-                "{}: this cluster never had these members. Delete it if its fingerprint is not a published one",
-                path.display()
-            )
-        })?;
-        return if stored == *cluster || position(cluster) < Some(stored_position) {
-            Ok(())
-        } else {
-            save(home, cluster)
-        };
+        return if stored == *cluster || position(cluster) < position(&stored) { Ok(()) } else { save(home, cluster) };
     }
     let is_missing = stored?.is_none();
     let Some(crossed) = proven.post_quantum_file(cluster).filter(|_| is_missing) else { return Ok(()) };

@@ -54,6 +54,12 @@ impl Backups {
         Ok(Self(found))
     }
 
+    /// Unstable: the backups of any member of this cluster, newest first.
+    #[doc(hidden)]
+    pub fn of_cluster(&self, network: Digest) -> impl Iterator<Item = &Path> {
+        self.0.iter().filter(move |(_, it)| it.cluster == network.to_string()).map(|(path, _)| path.as_path())
+    }
+
     /// The newest backup with a file that says whose replica this is. Fails if the backups disagree about that.
     pub fn with_file(&self, name: &str) -> anyhow::Result<Option<&Path>> {
         let mut having = self.0.iter().filter(|(path, _)| path.join(name).exists());
@@ -200,9 +206,15 @@ async fn newest_configuration(
         return Ok(proven.configuration().clone());
     }
     let genesis = places().find_map(|path| stored_genesis(path, cluster.network).ok().flatten());
-    Ok(genesis
+    let configuration = genesis
         .context("no member offers its configuration: pass a backup with --backup, or a current address with --from")?
-        .configuration())
+        .configuration();
+    ensure!(
+        !cluster.is_post_quantum() || !configuration.rosters.is_empty(),
+        "no member or backup proves the migration to post-quantum keys: pass a later backup with --backup, or a current \
+         address with --from. If there is none, found a successor"
+    );
+    Ok(configuration)
 }
 
 /// Fails for an error that replacing the database would not cure, such as a missing permission.
