@@ -20,7 +20,7 @@ const PROPOSAL_SUBJECTS: Groups = &[
         "Members",
         "add-member remove-member replace-member member member-names confirm-delegation rejoin approval-key structure",
     ),
-    ("Key shares", "refresh refresh-schedule cancel-epoch"),
+    ("Key shares", "refresh refresh-schedule post-quantum cancel-epoch"),
     ("Zones and registration", "add-zone remove-zone delegation apex policy reserved-names registry-key"),
     ("DNSSEC", "roll-key confirm-ds key-policy denial introduce-key add-foreign-key remove-foreign-key"),
     ("Hidden primaries", "primary-policy release-version reset-serial"),

@@ -4,8 +4,9 @@ import epochs
 import founding
 import proposals
 import records
-import recovery
 from harness import REPLICAS, WITH_PROPOSALS, WITH_REMOVALS, Cli, Cluster, eventually, expect, step
+
+import recovery
 
 
 def check_clients(old: Cli, new: Cli, label: str) -> None:
