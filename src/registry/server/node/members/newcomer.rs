@@ -120,7 +120,10 @@ impl Newcomer<'_> {
     /// Refuses a directory that cannot become this cluster's newcomer. Returns the genesis if it is already there.
     fn check_directory(&self, card: &Card) -> anyhow::Result<Option<Genesis>> {
         let home = self.home.display();
-        if self.cluster.replicas.iter().any(|founder| founder.identity == card.identity) {
+        let stored = stored_genesis(self.home, self.cluster.network)?;
+        // A post-quantum cluster file does not list the founders' identities.
+        let is_in_genesis = stored.as_ref().is_some_and(|genesis| genesis.identities.contains(&card.identity));
+        if is_in_genesis || self.cluster.replicas.iter().any(|founder| founder.identity == card.identity) {
             bail!("{home} belongs to a founder of this cluster: start it with `torrens replica --dir {home}`");
         }
         match tempfile::tempfile_in(self.home) {
@@ -128,7 +131,7 @@ impl Newcomer<'_> {
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {}
             probe => drop(probe.with_context(|| format!("cannot write in {home}"))?),
         }
-        stored_genesis(self.home, self.cluster.network)
+        Ok(stored)
     }
 
     fn member_keys(&self, card: &Card) -> anyhow::Result<MemberKeys> {
