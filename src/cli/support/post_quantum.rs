@@ -18,7 +18,7 @@ use torrens_server::internal::RegistryKey;
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct PostQuantumArgs {
-    /// Use only curve keys, as releases up to 0.1.2 do. Whoever breaks the curves then owns the register. By default,
+    /// Use only curve keys, as releases up to 0.1.2 do. An attacker who breaks the curves then controls the register. By default,
     /// clusters of up to 13 members also use ML-DSA, which makes blocks about ten times as large
     #[arg(long)]
     no_post_quantum: bool,

@@ -71,7 +71,7 @@ fn impersonate(fleet: &Fleet, chain: String) -> Runtime {
 
 #[test]
 fn a_byzantine_replica_cannot_substitute_a_certificate_delay_renewal_or_fake_a_revocation() {
-    // The liar has no member key.
+    // The Byzantine server has no member key.
     let mut fleet = Fleet::with_options(&[CURVES]);
     fleet.start("--key alice.key");
     let account = Account::new(&fleet, 1, Some("default"));

@@ -28,7 +28,8 @@ pub(super) fn section(
         }
         None => {
             let next = next_step(settings, version, is_changing);
-            let text = format!("is not post-quantum, so whoever breaks the curves can rewrite its register. {next}");
+            let text =
+                format!("is not post-quantum, so an attacker who breaks the curves can rewrite its register. {next}");
             (text, json!({ "fingerprint": null, "next_step": next }))
         }
     };
