@@ -10,6 +10,8 @@ use torrens_registry::directory::rules::{NEWEST, WITH_COST_BUDGET};
 const UPGRADES_EVERY: u64 = 6;
 /// One run in so many has a workload.
 const WORKLOAD_EVERY: u64 = 20;
+/// One run in so many of the newest version is post-quantum. ML-DSA makes those slower.
+const POST_QUANTUM_EVERY: u64 = 4;
 /// The checks of wasted work and of spending assume budgets.
 pub const OLDEST_SIMULATED: u16 = WITH_COST_BUDGET;
 
@@ -42,7 +44,7 @@ pub struct Features {
     /// Whether the nodes run the divergence monitor. Services on the engine have none.
     pub compares_histories: bool,
     pub slow_links: Option<SlowLinks>,
-    /// Whether the genesis has a roster. No seed draws this.
+    /// Whether the genesis has a roster.
     pub is_post_quantum: bool,
 }
 
@@ -73,7 +75,9 @@ impl Features {
             }
         }
         let compares_histories = Stream::new(plan.seed, "monitors", 0).chance(1, 2);
-        Self { version, upgrades, workload, compares_histories, slow_links: SlowLinks::draw(plan), ..Self::default() }
+        let is_post_quantum =
+            version == NEWEST && Stream::new(plan.seed, "post-quantum", 0).chance(1, POST_QUANTUM_EVERY);
+        Self { version, upgrades, workload, compares_histories, slow_links: SlowLinks::draw(plan), is_post_quantum }
     }
 
     /// The operations that they add to a run. A recovery may also wait several seconds for consensus time.
