@@ -112,6 +112,9 @@ def parse_arguments():
         metavar="TORRENS",
         help=f"compare with this other torrens binary: updates, or with --only any of {', '.join(BASELINE_SUBJECTS)}",
     )
+    parser.add_argument(
+        "--curves", choices=["baseline", "candidate"], help="found this binary's clusters without post-quantum keys"
+    )
     number("--rounds", 5, "measurements of each binary with --baseline")
     number("--seconds", 5, "duration of each query and update measurement")
     number("--names", 100_000, "names in the zone that is queried")
@@ -140,7 +143,8 @@ def parse_arguments():
     number("--scale-seconds", 20, "scale: duration of each update measurement")
     number("--resigning-seconds", 120, "scale: how long re-signing may continue after the updates")
     number("--step-timeout", 7200, "scale: seconds to wait for a server")
-    several("--members", [4, 7], "wan: cluster sizes", type=int, choices=range(4, 8))
+    several("--members", [4, 7], "wan, minimum: cluster sizes", type=int, choices=range(4, 8))
+    number("--minimum-percent", 100, "minimum: the links' rate, in percent of the documented minimum")
     number("--wan-timeout", 300, "emulated network: seconds after which a step counts as unfinished")
     parser.add_argument(
         "--congestion-control", choices=["reno", "cubic"], default="reno", help="emulated network (default: reno)"
@@ -163,6 +167,8 @@ def parse_arguments():
     options.only = options.only or (["updates"] if options.baseline else usual)
     if options.baseline and not set(options.only) <= set(BASELINE_SUBJECTS):
         parser.error(f"--baseline applies only to these subjects: {', '.join(BASELINE_SUBJECTS)}")
+    if options.curves and not options.baseline:
+        parser.error("--curves needs --baseline")
     if min(options.replicas) < 4:
         parser.error("--replicas must be at least 4")
     ports = max(100, PORTS_PER_REPLICA * max(options.replicas) if "latency" in options.only else 0)

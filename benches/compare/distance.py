@@ -9,11 +9,12 @@ from argparse import Namespace
 from pathlib import Path
 from typing import Any
 
-from processes import Failure, binaries, fresh_directory, progress
+from processes import CURVES_ONLY, Failure, binaries, fresh_directory, progress
 from usage import REPLICAS
 
 HERE = Path(__file__).resolve().parent
 NETWORK_TOOLS = {"ip": "iproute2", "sysctl": "procps", "unshare": "util-linux", "dig": "bind9-dnsutils"}
+FOR_EACH_SIZE = ("wan", "minimum")
 BIND_TOOLS = {"named": "bind9", "dnssec-signzone": "bind9-utils", "nsupdate": "bind9-dnsutils"}
 
 
@@ -24,7 +25,7 @@ class Subject:
     def measure(self, options: Namespace, directory: Path) -> list[dict[str, Any]]:
         """A scenario that does not complete gives a row with an `error`, and the figures up to that point."""
         rows = []
-        for members in options.members if self.name == "wan" else [REPLICAS]:
+        for members in options.members if self.name in FOR_EACH_SIZE else [REPLICAS]:
             for binary, settings in binaries(options).items():
                 progress(f"{self.name}: {binary}, n = {members}")
                 with fresh_directory(directory) as work:
@@ -40,6 +41,7 @@ class Subject:
 
     def run(self, options: Namespace, work: Path, members: int) -> dict[str, Any]:
         arguments = [self.name, options.torrens, work, members, options.congestion_control, options.wan_timeout]
+        arguments += [options.minimum_percent, *{CURVES_ONLY}.intersection(options.testbed_arg)]
         environment = os.environ | {"PYTHONPATH": f"{HERE}:{HERE.parents[1] / 'tests'}"}
         command = [sys.executable, "-B", "-m", "wan", *map(str, arguments)]
         done = subprocess.run(command, cwd=work, env=environment, stdout=subprocess.PIPE, check=False)
@@ -54,6 +56,7 @@ SUBJECTS = {
         Subject("wan", BIND_TOOLS),
         Subject("round-trips", BIND_TOOLS | {"ssh-keygen": "openssh-client"}),
         Subject("slow-link", {}),
+        Subject("minimum", {}),
         Subject("state-sync", {}),
         Subject("idle", {}),
     ]

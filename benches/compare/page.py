@@ -11,7 +11,7 @@ import distance
 import plot
 import results
 import tables
-from processes import ALGORITHMS, Failure
+from processes import ALGORITHMS, CURVES_ONLY, Failure
 
 HERE = Path(__file__).resolve().parent
 # The results that each section of the page needs, and the other servers that it shows.
@@ -69,8 +69,11 @@ def render_section(heading: str, template: str, data: tables.Data, options: argp
     if missing := [subject for subject in subjects if subject not in data]:
         raise Failure(f'"{heading}" also needs {", ".join(missing)}. benches/README.md has the commands')
     values = {name: value for it in subjects for name, value in fields(data, it, options.baseline).items()}
+    used = [data["runs"][subject]["options"] for subject in subjects]
+    has_curves = any(it["curves"] == "candidate" or CURVES_ONLY in it["testbed_arg"] for it in used)
     conditions = [
         f"`{options.build}` build",
+        "without post-quantum keys" if has_curves else "",
         f"{machine['cpu']}, {machine['cores']} cores, {machine['memory_gib']} GiB",
         ", ".join(f"{name} {machine['versions'][name]}" for name in servers),
         "other work ran at a lower priority" if options.shared else "",

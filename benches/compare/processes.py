@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Self
 
 HOST = "127.0.0.1"
+CURVES_ONLY = "--no-post-quantum"
 PORTS_PER_REPLICA = 20
 API_OFFSET = 4
 # Each DNSSEC algorithm, with its name in a policy file.
@@ -130,7 +131,10 @@ class Server:
 def binaries(options: Namespace) -> dict[str, Namespace]:
     """The options for each Torrens binary under test."""
     paths = {"baseline": options.baseline, "candidate": options.torrens}
-    return {name: Namespace(**vars(options) | {"torrens": path}) for name, path in paths.items() if path}
+    settings = {name: Namespace(**vars(options) | {"torrens": path}) for name, path in paths.items() if path}
+    if options.curves:
+        settings[options.curves].testbed_arg = [*options.testbed_arg, CURVES_ONLY]
+    return settings
 
 
 @contextlib.contextmanager

@@ -151,7 +151,7 @@ def distance(data: Data, section: str, baseline_name: str = "Baseline") -> str:
 
     def heading(run: Data) -> str:
         binary = baseline_name if run["binary"] == "baseline" else "This build"
-        size = f", n = {run['members']}" if section == "wan" else ""
+        size = f", n = {run['members']}" if len({it["members"] for it in runs}) > 1 else ""
         return binary + size + (" (unfinished)" if "error" in run else "")
 
     # An unfinished run lacks some figures, so the longest one gives the order.

@@ -10,15 +10,16 @@ from typing import Any
 from lab import sandbox
 from lab.lab import CommandError, Lab
 
-from processes import Failure
+from processes import CURVES_ONLY, Failure
 from tables import number
-from wan import commands, profile, traffic
+from wan import commands, minimum, profile, traffic
 from wan.deployment import Deployment
 
 SCENARIOS = {
     "wan": profile.measure,
     "round-trips": commands.round_trips,
     "slow-link": traffic.slow_link,
+    "minimum": minimum.measure,
     "state-sync": traffic.state_sync,
     "idle": traffic.idle,
 }
@@ -32,11 +33,13 @@ def main() -> None:
     parser.add_argument("members", type=int)
     parser.add_argument("congestion_control")
     parser.add_argument("timeout", type=int)
+    parser.add_argument("minimum_percent", type=int)
+    parser.add_argument(CURVES_ONLY, dest="founding", action="append_const", const=CURVES_ONLY, default=[])
     options = parser.parse_args()
     sandbox.enter()
     result: dict[str, Any] = {"figures": {}}
     with Lab(options.directory, options.torrens) as lab:
-        site = Deployment(lab, options.members, options.congestion_control, options.timeout)
+        site = Deployment(lab, options)
         try:
             for label, value in SCENARIOS[options.scenario](site):
                 print(f"           {label}: {number(value)}", file=sys.stderr)

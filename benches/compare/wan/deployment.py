@@ -3,6 +3,7 @@
 import re
 import shutil
 import time
+from argparse import Namespace
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
@@ -43,12 +44,12 @@ def metric(member: Member, name: str, label: str = "") -> float | None:
 
 
 class Deployment:
-    def __init__(self, lab: Lab, size: int, congestion_control: str, timeout: int) -> None:
-        self.lab, self.timeout = lab, timeout
+    def __init__(self, lab: Lab, options: Namespace) -> None:
+        self.lab, self.options, self.timeout = lab, options, options.timeout
         self.cluster = Cluster(lab, zone=ZONE)
-        self.members = self.cluster.members = [self.cluster.new_member() for _ in range(size)]
+        self.members = self.cluster.members = [self.cluster.new_member() for _ in range(options.members)]
         self.owner = lab.network.add_machine()
-        self.router = Router([*(member.machine for member in self.members), self.owner], congestion_control)
+        self.router = Router([*(member.machine for member in self.members), self.owner], options.congestion_control)
         self._addresses = 0
 
     def until(self, what: str, check: Callable[[], T | None], interval: float = 0.25) -> T:
@@ -60,7 +61,8 @@ class Deployment:
 
     def found(self, names: int = 1) -> None:
         """Founds the cluster from a plan file, starts it, and registers the owner's titles."""
-        self.cluster.found(len(self.members), policy=POLICY, records=hosts(names), other_zones={ECDSA_ZONE: ""})
+        zones, founding = {ECDSA_ZONE: ""}, self.options.founding
+        self.cluster.found(len(self.members), policy=POLICY, records=hosts(names), other_zones=zones, options=founding)
         self.start()
         self.register()
 

@@ -3,7 +3,7 @@
 import re
 import shutil
 import statistics
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from lab.cluster import Member
 from lab.lab import Process
@@ -47,6 +47,7 @@ def found_by_invitation(site: Deployment) -> None:
     (lab.directory / "passphrase").touch(0o600)
     (lab.directory / "passphrase").write_text("six words that protect nothing here\n")
     plan = [f"--zone={ZONE}", f"--zone={ECDSA_ZONE}", "--policy=policy.toml", "--set=price=off"]
+    plan += site.options.founding
     arguments = {inviter: ["found", f"--members={len(site.members)}", *plan]}
 
     def spawn(member: Member, *more: str) -> Process:
@@ -78,9 +79,9 @@ def found_by_invitation(site: Deployment) -> None:
     lab.environment["TORRENS_CLUSTER"] = str(site.cluster.file)
 
 
-def refresh(site: Deployment) -> None:
+def refresh(site: Deployment, members: Sequence[Member]) -> None:
     site.cluster.pass_proposal("refresh")
-    site.until("every member to enter epoch 1", lambda: all(metric(it, "epoch") == 1 for it in site.members), 0.5)
+    site.until("the members to enter epoch 1", lambda: all(metric(it, "epoch") == 1 for it in members), 0.5)
     for title in (TITLE, ECDSA_TITLE):
         site.change(title)
 
@@ -104,7 +105,7 @@ def measure(site: Deployment) -> Figures:
     site.await_quiet()
     for label, command in cases.items():
         yield label, statistics.median(timed(command) for _ in range(CALLS))
-    yield "Refresh", timed(refresh, site)
+    yield "Refresh", timed(refresh, site, site.members)
     member = site.members[FARTHEST]
     site.lose_disk(member)
     seconds = timed(restore, site, member)
