@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::support::process::Run;
-use crate::support::testbed::Testbed;
+use crate::support::testbed::{CURVES, Testbed};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/reference");
 
@@ -82,7 +82,10 @@ fn the_python_verifier_accepts_the_receipt_vectors_and_rejects_doctored_ones() {
 #[test]
 #[ignore = "long"]
 fn the_python_verifier_reads_fresh_receipts() {
-    let bed = Testbed::start(&["--policy", &format!("{SCRIPTS}/policy.toml")]);
+    let policy = format!("{SCRIPTS}/policy.toml");
+    // The stored vectors have the receipt formats of a cluster with curve keys.
+    let curves = std::env::var_os("TORRENS_WRITE_VECTORS").map(|_| CURVES);
+    let bed = Testbed::start(&[&["--policy", &policy], curves.as_slice()].concat());
     let mut python = unittest("receipts.Live");
     Run::of(python.env("TORRENS", env!("CARGO_BIN_EXE_torrens")).env("TORRENS_CLUSTER", bed.path("cluster.toml"))).ok();
 }

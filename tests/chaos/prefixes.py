@@ -50,7 +50,12 @@ def found(cluster: Cluster, plan: Plan, records: str) -> int:
         (cluster.directory / zone).write_text(f"$ORIGIN {zone}.\n$TTL 5\n{apex}{content}\n")
     policy, out = cluster.directory / "policy.toml", cluster.directory / "plan.toml"
     policy.write_text(f'[default]\nalgorithm = "{plan.algorithm}"\n[zone."{ZONE}."]\ntitles = "prefixes"\n')
-    registry = lab.json("key", "generate", "--out", "registry.key")["public"]
+    # The registry key decides whether the cluster is post-quantum, which the older version cannot be.
+    if plan.upgrade_round is None:
+        registry = "registry.key"
+        lab.run("torrens", "key", "generate", "--post-quantum", "--out", registry)
+    else:
+        registry = lab.json("key", "generate", "--out", "registry.key")["public"]
     options = [f"--member={member.card}" for member in members] + [f"--zone={cluster.directory / it}" for it in zones]
     lab.run("torrens", "network", "plan", *options, "--policy", policy, "--registry", registry, "--out", out)
     text = out.read_text()

@@ -202,6 +202,7 @@ fn owners_and_resolvers_carry_on_after_half_the_members_are_lost() {
     bed.run(&format!("title prove {ALICE} --history --out history.receipt")).ok();
     let before = describe(|words| bed.json(words, &[]), ALICE);
     let old_fingerprint = bed.json("trust show", &[])["fingerprint"].as_str().unwrap().replace(' ', "");
+    let published = bed.json("status", &[])["post_quantum"]["fingerprint"].take();
     run(folder, &format!("trust add bed/cluster.toml --fingerprint {old_fingerprint}")).ok();
     eventually("the old zone", || match unbound.validated(&format!("www.{ALICE}"), "A").data("A") {
         addresses if addresses == ["192.0.2.7"] => Ok(()),
@@ -227,7 +228,7 @@ fn owners_and_resolvers_carry_on_after_half_the_members_are_lost() {
     let count = |plan: &Value, field: &str| plan["predecessor"][field].as_u64().unwrap();
     assert_eq!(["titles", "protected", "certificates", "revoked"].map(|field| count(&shown, field)), [5, 1, 2, 1]);
     assert_eq!((count(&early, "titles"), count(&early, "left_out")), (3, 3));
-    assert_eq!(shown["predecessor"]["fingerprint"].as_str().unwrap().replace(' ', ""), old_fingerprint);
+    assert_eq!(shown["predecessor"]["fingerprint"], published);
     new.found("plan.toml");
     assert!(serial(new.base, ZONE) > old_serial);
     assert_eq!(describe(|words| new.json(words), ALICE), before);
@@ -472,15 +473,16 @@ fn a_cluster_with_other_seats_and_keys_than_its_founders_gets_a_successor() {
 
     bed.run(&format!("title prove {ALICE} --history --out alice.receipt")).ok();
     assert_eq!(bed.json("trust refresh --export current.toml", &[])["fingerprint"], founded["fingerprint"]);
-    for trust in ["bed", "current.toml"] {
+    for trust in ["bed", "current.toml --state none"] {
         run(folder, &format!("verify alice.receipt --trust {trust}")).ok();
     }
     let mut new = Founders::new(folder, bed.ports.base);
     new.await_state("--from bed/replica-4 --root alice.receipt");
+    let published = bed.json("status", &[])["post_quantum"]["fingerprint"].take();
     bed.stop();
 
     let planned = new.plan("--from bed/replica-4 --root alice.receipt --out plan.toml").ok();
-    assert!(planned.contains("signed in epoch 2") && planned.contains(founded["fingerprint"].as_str().unwrap()));
+    assert!(planned.contains("signed in epoch 2") && planned.contains(published.as_str().unwrap()));
     new.found("plan.toml");
     new.run("title check alice.receipt --predecessor bed/cluster.toml").ok();
     let introduction = introduce(folder, &["bed/replica-4", "bed/replica-2"], &format!("0,2 --key-tag {tag}"));

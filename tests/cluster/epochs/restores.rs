@@ -97,7 +97,7 @@ fn restores_during_and_after_an_epoch_change_end_in_working_members() {
     let secrets = bed.path("replica-0/secrets.key");
     fs::create_dir(bed.path("replica-0")).unwrap();
     torrens::config::file::write_new(&secrets, &old_secrets, 0o600).unwrap();
-    bed.run_local("operator rejoin --dir bed/replica-0").wrong("download /cluster.toml");
+    bed.run_local("operator rejoin --dir bed/replica-0").wrong("download /cluster-pq.toml");
     bed.run_local("operator rejoin bed/cluster.toml --fingerprint 0000-0000-0000-0000-0000 --dir bed/replica-0")
         .wrong("fingerprint is");
     let request = bed.run_local("operator rejoin bed/cluster.toml --dir bed/replica-0").ok();

@@ -22,6 +22,10 @@ fn a_replaced_member_is_reported_in_crl_urls_ns_records_and_root_holders() {
     }
     bed.await_epoch(1, &[1, 2, 3]);
     expect_status(bed, &url);
+    expect_status(bed, "still trusts former members");
+    let current = bed.json("status", &[])["post_quantum"]["fingerprint"].as_str().unwrap().replace(' ', "");
+    bed.run_local(&format!("trust add {} --fingerprint {current} --out current.toml", bed.address(1, 4))).ok();
+    expect_status(bed, &url);
     expect_status(bed, "root 0 has no spare holder: signing takes 3, and 3 are members");
 
     bed.pass_as(&[1, 2, 3], &format!("crl-urls http://{}/ca.crl http://crl.example.org/ca.crl", bed.address(1, 4)));
