@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use self::waiting::Waiting;
 use super::delegation::ds_warnings;
 use crate::cli::support::cluster::{
-    CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default, unknown_zone, zone_named,
+    CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default, load, unknown_zone, zone_named,
 };
 use crate::cli::support::output::{Failure, Report, readable};
 use crate::limits::DNSKEY_TTL;
+use torrens_client::NotConfirmed;
 use torrens_client::cluster::Zone;
-use torrens_client::{Cluster, NotConfirmed};
 use torrens_registry::governance::Configuration;
 use torrens_registry::signing::keyring::report::{KeysReport, Role, Work};
 use torrens_registry::signing::keyring::{CdsPolicy, KeyRing, Trust};
@@ -63,7 +63,7 @@ enum Resolver {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        let cluster = Cluster::load(&file_or_default(self.cluster.as_deref())?)?;
+        let cluster = load(&file_or_default(self.cluster.as_deref())?)?;
         let client = client_with_default_state(cluster.clone()).with_timeout(TIMEOUT);
         let mut waiting = Waiting::default();
         // Replicas that are too old to roll keys answer `None`.

@@ -188,13 +188,14 @@ impl Add {
         let client = client_with_default_state(cluster).with_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS));
         check_state(&client)?;
         source.update(&client).await;
-        client.save_anchor();
         // A cluster file can be added offline, and `trust refresh` fetches newer roots later.
         let authorities = match source {
             // A post-quantum file voids the saved list, if earlier members have signed that.
             Source::File(_) if !is_post_quantum => client.known_authorities(),
             _ => client.best_authorities().await,
         };
+        // This needs a configuration, which a file source gets only from the request above.
+        client.save_anchor();
         let roots = authorities.map_or_else(|_| to_pem(&client.anchor().ca), |it| root_bundle::bundle(&it.body, ""));
         write(&file, &text, roots, &client).map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
         let mut report = report(&client, &file, "added");

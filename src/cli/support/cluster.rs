@@ -102,7 +102,9 @@ pub fn with_joined_file(cluster: Cluster) -> Result<Cluster, Failure> {
         return Ok(cluster);
     }
     let saved = post_quantum::saved_file(Path::new(JOINED_STATE), cluster.network);
-    Ok(cluster.saved_replacement(&saved)?.unwrap_or(cluster))
+    let advice = "If it is unreadable, `sudo torrens trust update` repairs it";
+    let saved = cluster.saved_replacement(&saved).map_err(|error| Failure::Usage(format!("{error}. {advice}")))?;
+    Ok(saved.unwrap_or(cluster))
 }
 
 /// Fails if the client's saved post-quantum cluster file is damaged.

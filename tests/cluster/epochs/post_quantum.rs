@@ -195,6 +195,63 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
 }
 
 #[test]
+fn each_command_keeps_the_post_quantum_file() {
+    let mut steps = Steps::new();
+    let bed = &with_title(Testbed::start(&[]));
+    let (cluster, curves) = (bed.cluster(FILE), bed.cluster("bed/cluster.toml"));
+    let saved_in = |state: &str| saved_file(&bed.folder.path().join(state).join("torrens"), cluster.network);
+    let run_in = |state: &str, line: &str| Run::of(bed.local(line).env("XDG_STATE_HOME", bed.file(state)));
+
+    steps.next("a new client adds it from a file");
+    let fingerprint = cluster.full_fingerprint().hyphenated();
+    run_in("new", &format!("trust add {FILE} --out added.toml --fingerprint {fingerprint}")).ok();
+    assert_eq!(Cluster::load(&saved_in("new")).unwrap(), cluster);
+
+    steps.next("only the founders' file leads to a saved one");
+    fs::write(bed.file("unsigned.toml"), curves.to_toml()).unwrap();
+    run_in("unsigned", &format!("title show {NAME} --cluster unsigned.toml")).ok();
+    assert!(!saved_in("unsigned").exists());
+    run_in("signed", &format!("title show {NAME} --cluster bed/cluster.toml")).ok();
+    assert_eq!(Cluster::load(&saved_in("signed")).unwrap(), cluster);
+
+    steps.next("a member that sets up its directory replaces only a damaged file");
+    let (mut other_members, mut other_zones) = (cluster.clone(), cluster.clone());
+    other_members.replicas[0].identity = cluster.replicas[1].identity;
+    other_members.replicas[1].identity = cluster.replicas[0].identity;
+    other_zones.zones[0].name = torrens::zone::name::Name::root();
+    fs::create_dir(bed.file("again")).unwrap();
+    fs::copy(bed.path("replica-3/secrets.key"), bed.file("again/secrets.key")).unwrap();
+    for (stored, refusal) in [
+        (other_members.to_toml(), Some("have not signed")),
+        (other_zones.to_toml(), Some("other keys")),
+        (String::new(), None),
+    ] {
+        fs::write(bed.file("again/cluster-pq.toml"), &stored).unwrap();
+        let run = bed.run_local(&format!("operator rejoin {FILE} --dir again"));
+        match refusal {
+            Some(reason) => run.wrong(reason),
+            None => drop(run.ok()),
+        }
+        let expected = if refusal.is_some() { stored } else { cluster.to_toml() };
+        assert_eq!(fs::read_to_string(bed.file("again/cluster-pq.toml")).unwrap(), expected);
+    }
+
+    steps.next("a backup with a damaged file is rejected");
+    bed.await_execution([3]);
+    bed.run_local("backup --dir bed/replica-3 --out backup").ok();
+    assert_eq!(bed.cluster("backup/cluster-pq.toml"), cluster);
+    fs::write(bed.file("backup/cluster-pq.toml"), "").unwrap();
+    let run = bed.run_local("backup --verify backup");
+    assert!(run.code != 0 && format!("{run:?}").contains("cluster-pq.toml"), "{run:?}");
+
+    steps.next("a recovery gives the replica the file that the operator trusts");
+    bed.kill_replica(3);
+    fs::remove_file(bed.path("replica-3/cluster-pq.toml")).unwrap();
+    bed.operator_recover(3, &format!("--cluster {FILE} --yes")).ok();
+    assert_eq!(bed.cluster("bed/replica-3/cluster-pq.toml"), cluster);
+}
+
+#[test]
 #[ignore = "long"]
 fn a_post_quantum_cluster_changes_members_and_is_audited() {
     let mut steps = Steps::new();

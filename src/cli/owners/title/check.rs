@@ -4,16 +4,16 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use crate::cli::support::cluster::{ClusterArgs, predecessor_file};
+use crate::cli::support::cluster::{ClusterArgs, load, predecessor_file};
 use crate::cli::support::output::{Exit, Failure, Report};
 use crate::cli::support::receipt::{KeyAge, offline_client, warn_of_replacement};
 use crate::cli::support::views::history;
 use crate::cli::support::views::title::card;
 use crate::limits::MAX_RECEIPT;
+use torrens_client::input;
 use torrens_client::receipt::Fact;
 use torrens_client::report::receipt::Subject;
 use torrens_client::report::{HistoryLine, TitleReport};
-use torrens_client::{Cluster, input};
 use torrens_registry::directory::title::{HistoryEntry, Title};
 use torrens_zone::name::Name;
 
@@ -53,7 +53,7 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let kept = predecessor_file(&self.cluster.file()?);
         let missing = || Failure::Usage("specify the old cluster's file with --predecessor FILE".into());
-        let old = Cluster::load(&self.predecessor.or(kept.exists().then_some(kept)).ok_or_else(missing)?)?;
+        let old = load(&self.predecessor.or(kept.exists().then_some(kept)).ok_or_else(missing)?)?;
         let text = input::text(&self.receipt, input::read_up_to(&self.receipt, MAX_RECEIPT as u64)?)?;
         let file = self.receipt.display();
         let (held, replaced) = match self.key_age.verify(&offline_client(old, self.cluster.state.as_deref()), &text) {

@@ -25,7 +25,12 @@ impl Client {
     /// Like [`Self::cluster`], but with the current state root key, for programs that cannot follow changes.
     #[doc(hidden)]
     pub fn export(&self) -> Cluster {
-        let cluster = self.cluster().with_curves_only();
+        let mut cluster = self.cluster().clone();
+        if let Some(proven) = self.configuration().filter(|_| cluster.is_post_quantum()) {
+            let members = cluster.replicas.iter_mut().zip(&proven.configuration().members);
+            members.for_each(|(replica, member)| replica.identity = member.block_key);
+        }
+        let cluster = cluster.with_curves_only();
         let current = self.configuration().and_then(|it| it.configuration().head_keys.key_of(&cluster.heads, u64::MAX));
         Cluster { heads: current.unwrap_or(cluster.heads), ..cluster }
     }

@@ -14,6 +14,7 @@ use crate::cli::operators::setup::key_copy;
 use crate::cli::support::cluster_source::{Source, api_address};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::post_quantum::prefer_saved;
+use torrens_client::internal::post_quantum::FILE;
 use torrens_client::seen::Seen;
 use torrens_client::{Client, Cluster};
 use torrens_server::node::ceremony::GENESIS_FILE;
@@ -34,7 +35,11 @@ pub(in crate::cli::operators::network) async fn run(
         None => ask("Cluster fingerprint, as its members publish it", "--fingerprint", |text| Ok(text.to_owned()))?,
     };
     let source = Source::new(url);
-    let (cluster, text) = source.read(Some(&fingerprint)).await?;
+    // Once this member is admitted, the replicas serve a post-quantum file with another fingerprint.
+    let saved = machine.dir.join(FILE);
+    let is_repeated = Cluster::load(&saved).is_ok_and(|it| it.has_fingerprint(&fingerprint).is_ok_and(|same| same));
+    let saved = is_repeated.then(|| Source::File(saved.display().to_string()));
+    let (cluster, text) = saved.as_ref().unwrap_or(&source).read(Some(&fingerprint)).await?;
     let cluster = prefer_saved(cluster, [machine.dir.as_path()])?;
     check_clock(&cluster, &source).await?;
 

@@ -83,8 +83,8 @@ impl Install {
         let state = WorkingCopy::new().map_err(failure)?;
         let client = state.client(cluster);
         source.update(&client).await;
-        client.save_anchor();
         let offer = Offer::fetch(&client, &compat::search_domains(&settings)).await?;
+        client.save_anchor();
         if let Some(recovery) = offer.unaccepted.first() {
             return Ok(recoveries::refusal(recovery, None));
         }

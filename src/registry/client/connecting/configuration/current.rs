@@ -233,7 +233,9 @@ impl Current {
         if !self.anchor().is_post_quantum()
             && let Some(cluster) = new.post_quantum_file(self.anchor())
         {
-            self.0.post_quantum_file.iter().for_each(|file| cluster.save_post_quantum(file));
+            // An exported or edited file is unsigned, and must not replace the founders' for later clients.
+            let file = self.0.post_quantum_file.iter().filter(|_| !self.anchor().signers.is_empty());
+            file.for_each(|file| cluster.save_post_quantum(file));
             self.0.crossed.get_or_init(|| cluster);
         }
         let (cluster, epoch) = (new.apply_to(self.anchor()), new.configuration().epoch);

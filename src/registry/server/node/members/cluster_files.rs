@@ -20,7 +20,12 @@ use torrens_machine::genesis::Genesis;
 
 /// The file that commands for the replica in `home` must use.
 pub fn trusted_file(home: &Path) -> PathBuf {
-    Some(home.join(FILE)).filter(|file| file.symlink_metadata().is_ok()).unwrap_or_else(|| cluster_file(home))
+    if is_saved(home) { home.join(FILE) } else { cluster_file(home) }
+}
+
+/// A damaged file counts.
+pub(crate) fn is_saved(home: &Path) -> bool {
+    home.join(FILE).symlink_metadata().is_ok()
 }
 
 pub(crate) fn saved(home: &Path, network: Digest) -> Result<Option<Cluster>, InputError> {
@@ -45,6 +50,11 @@ pub(crate) fn adopt(home: &Path, cluster: &Cluster, proven: &ProvenConfiguration
             ProvenConfiguration::verify_for(proven.as_bytes(), &stored).is_ok(),
             "{}: its members have not signed the configuration that the cluster offers. Pass a current address with --from, \
              or delete the file if its fingerprint is not a published one",
+            home.join(FILE).display()
+        );
+        ensure!(
+            stored.differs_only_in_members(cluster),
+            "{}: the given cluster file has this one's ID, but other keys",
             home.join(FILE).display()
         );
         let rosters = &proven.configuration().rosters.all;

@@ -240,7 +240,7 @@ impl Membership {
 
     /// Saves the first post-quantum cluster file that this replica learns.
     fn save_cluster_file(&self, proven: &ProvenConfiguration) -> anyhow::Result<()> {
-        let is_saved = cluster_files::trusted_file(&self.home) != cluster_file(&self.home);
+        let is_saved = cluster_files::is_saved(&self.home);
         let cluster = self.anchor.as_ref().filter(|_| !is_saved).and_then(|anchor| proven.post_quantum_file(anchor));
         cluster.map_or(Ok(()), |cluster| cluster_files::save(&self.home, &cluster))
     }

@@ -16,9 +16,9 @@ use crate::node::members::discovery::Discovery;
 use crate::node::members::membership::{CONFIGURATION_FILE, OwnKeys};
 use crate::node::members::newcomer::stored_genesis;
 use crate::node::members::rejoin::own_member;
-use torrens_client::Client;
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::health::Survey;
+use torrens_client::{Client, Cluster};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_machine::storage::recovery::stored_progress;
@@ -93,6 +93,8 @@ pub struct Examination {
     pub has_requested: bool,
     pub(super) home: PathBuf,
     pub(super) has_secrets: bool,
+    /// The cluster file that the command started with.
+    pub(super) trusted: Cluster,
 }
 
 impl Examination {
@@ -105,7 +107,8 @@ impl Examination {
         from: &[String],
         bar: &ProgressBar,
     ) -> anyhow::Result<Self> {
-        let (network, settings) = (client.anchor().network, home.join("replica.toml"));
+        let trusted = client.anchor().clone();
+        let (network, settings) = (trusted.network, home.join("replica.toml"));
         let config = settings.try_exists()?.then(|| ReplicaConfig::read(&settings)).transpose()?;
         if let Some(id) = config.as_ref().map(|config| config.id).filter(|id| *id != secrets.id) {
             bail!("secrets.key belongs to peer {}, but {} is for peer {}", secrets.id.0, settings.display(), id.0);
@@ -146,6 +149,7 @@ impl Examination {
             has_requested,
             home,
             has_secrets,
+            trusted,
         };
         if found.facts.could_use_backup() {
             found.choose_backup(backups, (secrets, network), member, bar);

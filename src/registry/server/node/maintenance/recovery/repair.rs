@@ -15,6 +15,7 @@ use rustix::fs::{Mode, OFlags, open};
 use super::{Database, Examination};
 use crate::config::{ReplicaConfig, link_keys, shares};
 use crate::node::maintenance::backup::SECRETS_FILE;
+use crate::node::members::cluster_files;
 use crate::node::members::membership::read_genesis;
 use crate::node::process::privileges::as_owner;
 use torrens_link::internal::durable;
@@ -39,6 +40,10 @@ impl Examination {
         durable::create_dir_all(home, 0o700).with_context(|| format!("cannot create {}", home.display()))?;
         if let Some(backup) = &self.backup {
             self.restore_files(&backup.path, bar)?;
+        }
+        // Without this file, the replica and `operator rejoin` would trust curve keys.
+        if self.trusted.is_post_quantum() && !cluster_files::is_saved(home) {
+            as_owner(home, || cluster_files::save(home, &self.trusted).map_err(io::Error::other))?;
         }
         if self.is_incomplete() {
             return Ok(None);
