@@ -61,11 +61,10 @@ impl PostQuantumArgs {
 
 /// Parses `--registry`: a public key, or the file of a post-quantum key.
 pub fn registry_key(text: &str) -> Result<RegistryKey, String> {
-    let in_file = || Some(Path::new(text)).filter(|path| path.is_file()).map(keyfile::load_any);
-    match (public_key(text), in_file()) {
-        (Err(_), Some(Ok(key))) if key.public().is_post_quantum() => Ok(RegistryKey::from(&key)),
-        (key, _) => key.map(RegistryKey::from),
-    }
+    let (public, path) = (public_key(text)?, Path::new(text));
+    let in_file = (public.is_post_quantum() && path.is_file()).then(|| keyfile::load_any(path));
+    let key = in_file.transpose().map_err(|error| error.to_string())?.filter(|key| key.public() == public);
+    Ok(key.map_or_else(|| public.into(), |key| RegistryKey::from(&key)))
 }
 
 /// Replaces `cluster.toml` with the post-quantum file in one of `homes`, in the machine's client state or in the user's.
