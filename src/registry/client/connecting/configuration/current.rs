@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{FOUNDING_REVISION, ProvenConfiguration, Rejected, first_proof_file};
 use crate::Cluster;
-use crate::connecting::cluster::Zone;
+use crate::connecting::cluster::{Replica, Zone};
 use crate::connecting::head::{ChainedHead, chain};
 use crate::connecting::local_replica::LocalReplica;
 use crate::connecting::post_quantum;
@@ -29,6 +29,8 @@ pub(crate) struct Current(Arc<State>);
 
 struct State {
     anchor: View,
+    /// The replicas of the given cluster file, which a saved post-quantum one may no longer list.
+    given: Vec<Replica>,
     /// The post-quantum cluster file that has replaced the anchor since the client started.
     crossed: OnceLock<Cluster>,
     /// Where the client's state keeps such a file, and why that could not be read.
@@ -70,6 +72,7 @@ impl Current {
     /// `anchor`, which the user may only be inspecting.
     pub fn new(anchor: Cluster, seen: &Seen) -> Self {
         let post_quantum_file = seen.beside(post_quantum::FILE);
+        let given = anchor.replicas.clone();
         let (anchor, damage) = match &post_quantum_file {
             Some(file) if !anchor.is_post_quantum() => match anchor.saved_replacement(file) {
                 Ok(saved) => (saved.unwrap_or(anchor), None),
@@ -85,6 +88,7 @@ impl Current {
         let epoch = watch::Sender::new((0, None));
         let current = Self(Arc::new(State {
             anchor,
+            given,
             crossed: OnceLock::new(),
             post_quantum_file,
             damage,
@@ -119,6 +123,11 @@ impl Current {
 
     pub fn anchor(&self) -> &Cluster {
         self.0.crossed.get().unwrap_or(&self.0.anchor.cluster)
+    }
+
+    /// The replicas of every cluster file that this client has read.
+    pub fn listed_replicas(&self) -> impl Iterator<Item = &Replica> {
+        self.0.given.iter().chain(&self.anchor().replicas)
     }
 
     pub fn damage(&self) -> Option<&InputError> {

@@ -90,7 +90,7 @@ impl Client {
     async fn abandoned(&self) -> Result<Addresses, NotConfirmed> {
         let current = self.addresses(|_| true);
         let mut known = Addresses::default();
-        self.anchor().replicas.iter().for_each(|founder| known.add(Some(founder.dns), Some(&founder.api)));
+        self.cluster.listed_replicas().for_each(|replica| known.add(Some(replica.dns), Some(&replica.api)));
         if self.epoch() == 0 && known.apis == current.apis && known.hosts == current.hosts {
             return Ok(Addresses::default());
         }
