@@ -90,7 +90,7 @@ def restore(reader: Reader, backup: Path, fingerprint: str) -> None:
     proposal = re.findall(r"(?m)^[0-9a-f]{64}$", proposed)[0]
     for other in others:
         other.run("proposal", "approve", proposal, "--yes", "--fingerprint", confirmation)
-    await_epoch(reader, 2, fingerprint)
+    await_epoch(reader, 3, fingerprint)
     member.await_ready()
     reader.run(f"cmp cluster-pq.toml {member.directory}/cluster-pq.toml")
 
@@ -116,10 +116,14 @@ def main(directory: str, binary: str) -> None:
         contains(reader.run(f"torrens trust show --cluster {cluster.file} --state empty"), original)
         reader.run("torrens title prove alice.names.example --out first.receipt; torrens verify first.receipt")
 
+        # A member that is late for an epoch change keeps its block key, and its backup would then need no rejoin.
+        last.member.await_ready()
+        cluster.pass_proposal("refresh")
+        await_epoch(reader, 2, "The cluster is post-quantum")
         restore(last, lab.directory / "backup", first)
 
         cluster.members.append(admit(reader, Steps("operators/membership.md", "Add a member").only("add-member")))
-        await_epoch(reader, 3, OUTDATED)
+        await_epoch(reader, 4, OUTDATED)
         assert publish(reader) != first, "the cluster file has not changed"
         await_no(reader, OUTDATED)
         check_receipt_is_outdated(reader, "first.receipt")
