@@ -24,7 +24,10 @@ HEAD_START_SECONDS = 10
 
 @contextlib.contextmanager
 def overload(site: Deployment) -> Iterator[None]:
-    """Replaces 60 kB of records in each title, as fast as the cluster accepts them."""
+    """Replaces 60 kB of records in each title, as fast as the cluster accepts them.
+
+    These commands bypass the router, because the minimum covers only the traffic between replicas.
+    """
     is_over, deadline = threading.Event(), time.monotonic() + 3 * site.timeout
 
     def replace(title: str) -> None:
@@ -34,7 +37,7 @@ def overload(site: Deployment) -> Iterator[None]:
             # A waiting cluster takes large requests slowly, so this may time out.
             command = ("torrens", "title", "set", title, *KEY, "--file", title, "--timeout", "5")
             with contextlib.suppress(subprocess.TimeoutExpired):
-                site.lab.run(*command, on=site.owner, check=False)
+                site.lab.run(*command, check=False)
 
     with ThreadPoolExecutor(len(LOADED_TITLES)) as threads:
         loads = [threads.submit(replace, title) for title in LOADED_TITLES]
@@ -55,7 +58,7 @@ def measure(site: Deployment) -> Figures:
         site.torrens("title", "register", name, *KEY)
     for member in site.members[len(correct) :]:
         member.stop()
-        shutil.rmtree(member.directory / "shares")
+        shutil.rmtree(member.directory / "shares", ignore_errors=True)
         (member.directory / "shares").write_text("not a directory")
         member.start()
     mbit = size * size / 8 * site.options.minimum_percent / 100
@@ -78,5 +81,6 @@ def measure(site: Deployment) -> Figures:
     for port in ports[:-1]:
         port.limit(float("inf"))
     with overload(site):
-        yield f"Overloaded: {IMPORT_HOSTS} ECDSA hosts, seconds", timed(add_hosts)
         yield "Overloaded: refresh, seconds", timed(refresh, site, correct)
+        # The faulty members could not store their new shares, so ECDSA now needs all the others.
+        yield f"Overloaded: {IMPORT_HOSTS} ECDSA hosts, seconds", timed(add_hosts)
