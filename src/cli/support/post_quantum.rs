@@ -61,7 +61,8 @@ impl PostQuantumArgs {
 
 /// Parses `--registry`: a public key, or the file of a post-quantum key.
 pub fn registry_key(text: &str) -> Result<RegistryKey, String> {
-    let (public, path) = (public_key(text)?, Path::new(text));
+    let public = public_key(text)?;
+    let path = Path::new(text);
     let in_file = (public.is_post_quantum() && path.is_file()).then(|| keyfile::load_any(path));
     let key = in_file.transpose().map_err(|error| error.to_string())?.filter(|key| key.public() == public);
     Ok(key.map_or_else(|| public.into(), |key| RegistryKey::from(&key)))

@@ -198,7 +198,8 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
 fn each_command_keeps_the_post_quantum_file() {
     let mut steps = Steps::new();
     let bed = &with_title(Testbed::start(&[]));
-    let (cluster, curves) = (bed.cluster(FILE), bed.cluster("bed/cluster.toml"));
+    let cluster = bed.cluster(FILE);
+    let curves = bed.cluster("bed/cluster.toml");
     let saved_in = |state: &str| saved_file(&bed.folder.path().join(state).join("torrens"), cluster.network);
     let run_in = |state: &str, line: &str| Run::of(bed.local(line).env("XDG_STATE_HOME", bed.file(state)));
 
@@ -215,7 +216,8 @@ fn each_command_keeps_the_post_quantum_file() {
     assert_eq!(Cluster::load(&saved_in("signed")).unwrap(), cluster);
 
     steps.next("a member that sets up its directory replaces only a damaged file");
-    let (mut other_members, mut other_zones) = (cluster.clone(), cluster.clone());
+    let mut other_members = cluster.clone();
+    let mut other_zones = cluster.clone();
     other_members.replicas[0].identity = cluster.replicas[1].identity;
     other_members.replicas[1].identity = cluster.replicas[0].identity;
     other_zones.zones[0].name = torrens::zone::name::Name::root();

@@ -108,7 +108,8 @@ impl Examination {
         bar: &ProgressBar,
     ) -> anyhow::Result<Self> {
         let trusted = client.anchor().clone();
-        let (network, settings) = (trusted.network, home.join("replica.toml"));
+        let network = trusted.network;
+        let settings = home.join("replica.toml");
         let config = settings.try_exists()?.then(|| ReplicaConfig::read(&settings)).transpose()?;
         if let Some(id) = config.as_ref().map(|config| config.id).filter(|id| *id != secrets.id) {
             bail!("secrets.key belongs to peer {}, but {} is for peer {}", secrets.id.0, settings.display(), id.0);
