@@ -148,9 +148,7 @@ impl Args {
         if let Some(settings) = &settings {
             sections.push(delegations::section(client, settings, version, &guides, &mut agenda));
             sections.push(approval_keys::section(settings, &names));
-            let is_changing =
-                procedures.as_ref().is_ok_and(|it| it.epoch.as_ref().is_some_and(|it| it.transition.is_some()));
-            sections.push(post_quantum::section(client, settings, version, is_changing, &mut agenda));
+            sections.push(post_quantum::section(client, settings, version, procedures.as_ref().ok(), &mut agenda));
             #[cfg(feature = "server")]
             sections.extend(self.replica.section(client, settings, &mut agenda).await);
         }
@@ -164,7 +162,7 @@ impl Args {
         }
         let triage = Triage::of(found);
         let text = problems::headline(&triage, &names)
-            + &text(&status, &quotas, &client.anchor().full_fingerprint().marked(), &names)
+            + &text(&status, &quotas, &post_quantum::fingerprint_in_use(client), &names)
             + &sections.iter().map(|section| section.text.as_str()).collect::<String>()
             + &names.annotate(&checks::text(&checks))
             + &names.annotate(&lies(client))

@@ -118,10 +118,10 @@ impl Overview {
             text += &format!("\nPending until {from}, requested by {by}: {what}{sweep}\n");
         }
         text += if self.post_quantum {
-            "\nPost-quantum: yes. Curve keys alone cannot change this title's keys or records. Whoever breaks elliptic curves \
-             can still impersonate the replicas, so only signed pins and deeds resist that.\n"
+            "\nPost-quantum: yes. Curve keys alone cannot change this title's keys or records. Unless the cluster is \
+             post-quantum too, an attacker who breaks the curves can still impersonate the replicas.\n"
         } else {
-            "\nPost-quantum: no. Whoever breaks elliptic curves can sign with these keys:\n"
+            "\nPost-quantum: no. An attacker who breaks elliptic curves can sign with these keys:\n"
         };
         for ExposedKey { key, role, requested_by } in &self.exposed_keys {
             let pending = requested_by.as_ref().map_or_default(|by| format!(", in the pending request by {by}"));

@@ -28,9 +28,9 @@ export function accessList(target, entries) {
 
 /** Says whether curve keys alone can change the name. `exposed` lists those that can. */
 export function postQuantumNote(exposed) {
-  if (exposed.length === 0) return el("p", null, "This name is post-quantum: curve keys alone cannot change its keys or records. Whoever breaks elliptic curves can still impersonate the replicas, so only signed pins and deeds resist that.");
+  if (exposed.length === 0) return el("p", null, "This name is post-quantum: curve keys alone cannot change its keys or records. Unless the cluster is post-quantum too, an attacker who breaks the curves can still impersonate the replicas.");
   const item = ({ key, role: kind, requested_by: by }) => el("li", null, `${role(kind)} `, withNames(key), by && ", in a pending request");
-  return el("div", null, el("p", null, "This name is not post-quantum. Whoever breaks elliptic curves can sign with these keys:"), el("ul", null, exposed.map(item)));
+  return el("div", null, el("p", null, "This name is not post-quantum. An attacker who breaks elliptic curves can sign with these keys:"), el("ul", null, exposed.map(item)));
 }
 
 function relabel({ kind, id }) {

@@ -153,6 +153,6 @@ pub(crate) fn explain_growth(snapshot: &Snapshot, title: Option<&Name>) -> Strin
     let Some((rate, zone)) = limit else { return error.to_string() };
     format!(
         "{error}. `titles-per-hour` is {rate} for {zone}, shared among the replicas; new records count too. \
-         A quorum of operators can raise it with `torrens network propose`"
+         A quorum of operators can raise it with `torrens proposal new policy`"
     )
 }
