@@ -64,7 +64,7 @@ enum Resolver {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let cluster = load(&file_or_default(self.cluster.as_deref())?)?;
-        let client = client_with_default_state(cluster.clone()).with_timeout(TIMEOUT);
+        let client = client_with_default_state(cluster.clone())?.with_timeout(TIMEOUT);
         let mut waiting = Waiting::default();
         // Replicas that are too old to roll keys answer `None`.
         let answer: Result<_, NotConfirmed> = async {

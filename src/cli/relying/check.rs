@@ -64,7 +64,7 @@ pub struct Args {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let client =
-            client_with_default_state(crate::cli::support::cluster::load(&file_or_default(self.trust.as_deref())?)?);
+            client_with_default_state(crate::cli::support::cluster::load(&file_or_default(self.trust.as_deref())?)?)?;
         if zone_named(client.cluster(), &self.zone).is_err() {
             client.refresh_after_miss().await;
         }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::cli::support::cluster::{
-    ClusterArgs, anchors_file, authority_file, check_state, client_with_default_state, is_installed, own_file,
-    predecessor_file,
+    ClusterArgs, anchors_file, authority_file, client_with_default_state, is_installed, own_file, predecessor_file,
+    refuse_earlier_file,
 };
 use crate::cli::support::cluster_source::{Source, api_address};
 use crate::cli::support::output::{Failure, Report, date, table};
@@ -71,7 +71,7 @@ pub struct Add {
     /// Expected cluster fingerprint, as published by the operators
     #[arg(long, value_name = "FINGERPRINT")]
     fingerprint: Option<String>,
-    /// Write the cluster file here, for use with --cluster, and leave the default cluster unchanged
+    /// Write the cluster file here and its `trust` folder beside it, and leave the default cluster unchanged
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Replace the default cluster with its successor, and keep the old file as predecessor.toml
@@ -185,8 +185,7 @@ impl Add {
         let (cluster, text) = source.read(self.fingerprint.as_deref()).await?;
         let file = self.file(&cluster)?;
         let is_post_quantum = cluster.is_post_quantum();
-        let client = client_with_default_state(cluster).with_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS));
-        check_state(&client)?;
+        let client = client_with_default_state(cluster)?.with_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS));
         source.update(&client).await;
         // A cluster file can be added offline, and `trust refresh` fetches newer roots later.
         let authorities = match source {
@@ -194,7 +193,8 @@ impl Add {
             Source::File(_) if !is_post_quantum => client.known_authorities(),
             _ => client.best_authorities().await,
         };
-        // This needs a configuration, which a file source gets only from the request above.
+        // These need a configuration, which a file source gets only from the request above.
+        refuse_earlier_file(&client, &file)?;
         client.save_anchor();
         let roots = authorities.map_or_else(|_| to_pem(&client.anchor().ca), |it| root_bundle::bundle(&it.body, ""));
         write(&file, &text, roots, &client).map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
@@ -216,10 +216,18 @@ impl Add {
         }
         let file =
             own_file().ok_or_else(|| Failure::Usage("neither HOME nor XDG_CONFIG_HOME is set: add --out".into()))?;
-        let before = file.exists().then(|| Cluster::load(&file)).transpose()?;
+        let before = file.exists().then(|| Cluster::load(&file)).transpose();
+        let before =
+            before.map_err(|error| Failure::Usage(format!("{error}. If it is damaged, delete it and try again")))?;
         let is_update = |before: &Cluster| cluster.is_post_quantum() && before.differs_only_in_members(cluster);
         if let Some(before) = before.filter(|it| it.full_fingerprint() != cluster.full_fingerprint() && !is_update(it))
         {
+            if before.is_post_quantum() && before.differs_only_in_members(cluster) {
+                return Err(Failure::Usage(format!(
+                    "{} is this cluster's post-quantum file, which supersedes the given one. Nothing was changed",
+                    file.display()
+                )));
+            }
             if self.replace {
                 let kept = file::replace(&predecessor_file(&file), input::read_text(&file)?.as_bytes(), 0o644);
                 return kept.map(|()| file).map_err(|error| Failure::Usage(error.to_string()));

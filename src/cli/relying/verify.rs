@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use x509_cert::der::DateTime;
 
-use crate::cli::support::cluster::{CLUSTER_FILE, check_state, load, predecessor_file, public_key, trust_file};
+use crate::cli::support::cluster::{CLUSTER_FILE, load, predecessor_file, public_key, trust_file};
 use crate::cli::support::deeds::{self, Verdict};
 use crate::cli::support::denial::Denial;
 use crate::cli::support::output::{Failure, Report, date};
@@ -126,8 +126,7 @@ impl Args {
 
     pub fn run(self) -> Result<Report, Failure> {
         let trusted = trust_file(self.trust.as_deref())?;
-        let client = offline_client(load(&trusted)?, self.state.as_deref());
-        check_state(&client)?;
+        let client = offline_client(load(&trusted)?, self.state.as_deref())?;
         let cluster = client.anchor().clone();
         let has_claim = self.data.is_some() || self.not_transferred.is_some();
         if !has_claim && self.from.is_empty() && evidence::is_evidence(&self.file) {

@@ -73,8 +73,7 @@ impl ClusterArgs {
             Some(folder) => Seen::in_folder(folder, &cluster),
             None => Seen::of_user(&cluster),
         };
-        let client = with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout);
-        check_state(&client)?;
+        let client = checked(with_machine_configuration(Client::new(cluster, seen)))?.with_timeout(self.timeout);
         #[cfg(feature = "server")]
         if let Some(dir) = packaged::replica_of(client.anchor().network) {
             crate::cli::support::local_replica::route_locally(&client, &dir);
@@ -102,15 +101,33 @@ pub fn with_joined_file(cluster: Cluster) -> Result<Cluster, Failure> {
         return Ok(cluster);
     }
     let saved = post_quantum::saved_file(Path::new(JOINED_STATE), cluster.network);
-    let advice = "If it is unreadable, `sudo torrens trust update` repairs it";
+    let advice = "If it is unreadable, run `sudo torrens trust update`. If it is damaged, run `sudo torrens trust install URL \
+                  --fingerprint …` with the post-quantum fingerprint";
     let saved = cluster.saved_replacement(&saved).map_err(|error| Failure::Usage(format!("{error}. {advice}")))?;
     Ok(saved.unwrap_or(cluster))
 }
 
 /// Fails if the client's saved post-quantum cluster file is damaged.
-pub fn check_state(client: &Client) -> Result<(), Failure> {
+pub fn checked(client: Client) -> Result<Client, Failure> {
     let advice = "If it is damaged, run `torrens trust add URL --fingerprint …` with the post-quantum fingerprint";
-    client.state_error().map_or(Ok(()), |error| Err(Failure::Usage(format!("{error}. {advice}"))))
+    match client.state_error() {
+        Some(error) => Err(Failure::Usage(format!("{error}. {advice}"))),
+        None => Ok(client),
+    }
+}
+
+/// Fails if the client's cluster file would bring back members that the one at `path` no longer trusts.
+pub fn refuse_earlier_file(client: &Client, path: &Path) -> Result<(), Failure> {
+    let given = client.anchor();
+    let is_later = |kept: &Cluster| client.configuration().is_some_and(|proven| proven.is_earlier(given, kept));
+    match Cluster::load(path).ok().filter(|kept| kept.differs_only_in_members(given) && is_later(kept)) {
+        Some(kept) => Err(Failure::Usage(format!(
+            "the given file trusts former members, and {} is a later one, with the fingerprint {}. Nothing was changed",
+            path.display(),
+            kept.full_fingerprint()
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// On a joined machine, even a user without saved state starts from the current members.
@@ -128,9 +145,9 @@ pub fn is_installed(cluster: &Path) -> bool {
 }
 
 /// A client for a command without --state. It needs no saved state, so a missing home directory causes no warning.
-pub fn client_with_default_state(cluster: Cluster) -> Client {
+pub fn client_with_default_state(cluster: Cluster) -> Result<Client, Failure> {
     let seen = folder_of_user().map_or_else(Seen::in_memory, |folder| Seen::in_folder(&folder, &cluster));
-    with_machine_configuration(Client::new(cluster, seen))
+    checked(with_machine_configuration(Client::new(cluster, seen)))
 }
 
 /// The file that was named, the one that `torrens trust add` saved, the packaged replica's, or the joined machine's.

@@ -9,7 +9,10 @@ use super::output::Failure;
 use torrens_ceremony::card::{CardError, Facts};
 use torrens_ceremony::plan::Plan;
 use torrens_ceremony::{Card, MemberKeys};
+use torrens_client::input::read_text;
+use torrens_client::internal::KeyLabels;
 use torrens_client::internal::post_quantum::{FILE, saved_file};
+use torrens_client::internal::public_key::has_prefix;
 use torrens_client::seen::folder_of_user;
 use torrens_client::{Cluster, keyfile};
 use torrens_core::internal::OwnerKey;
@@ -61,11 +64,13 @@ impl PostQuantumArgs {
 
 /// Parses `--registry`: a public key, or the file of a post-quantum key.
 pub fn registry_key(text: &str) -> Result<RegistryKey, String> {
-    let public = public_key(text)?;
     let path = Path::new(text);
-    let in_file = (public.is_post_quantum() && path.is_file()).then(|| keyfile::load_any(path));
-    let key = in_file.transpose().map_err(|error| error.to_string())?.filter(|key| key.public() == public);
-    Ok(key.map_or_else(|| public.into(), |key| RegistryKey::from(&key)))
+    // A file cannot shadow a literal key.
+    let in_file = (path.is_file() && !has_prefix(text)).then(|| read_text(path).ok()).flatten();
+    if in_file.is_some_and(|content| KeyLabels::of(&content) == KeyLabels::POST_QUANTUM) {
+        return keyfile::load_any(path).map(|key| RegistryKey::from(&key)).map_err(|error| error.to_string());
+    }
+    public_key(text).map(RegistryKey::from)
 }
 
 /// Replaces `cluster.toml` with the post-quantum file in one of `homes`, in the machine's client state or in the user's.

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::views::history;
 use super::views::title::card;
-use crate::cli::support::cluster::client_with_default_state;
-use crate::cli::support::output::{Report, date};
+use crate::cli::support::cluster::{checked, client_with_default_state};
+use crate::cli::support::output::{Failure, Report, date};
 use torrens_client::head::{Distrusted, Replacement};
 use torrens_client::receipt::records::{ProvenRecords, verify_any};
 use torrens_client::receipt::{Fact, Proven};
@@ -63,9 +63,9 @@ pub fn warn_of_replacement(report: &mut Report, replaced: Option<Replacement>) {
 }
 
 /// A client with the state in `state`, or else with the user's.
-pub fn offline_client(cluster: Cluster, state: Option<&Path>) -> Client {
+pub fn offline_client(cluster: Cluster, state: Option<&Path>) -> Result<Client, Failure> {
     match state.map(|folder| Seen::in_folder(folder, &cluster)) {
-        Some(seen) => Client::new(cluster, seen),
+        Some(seen) => checked(Client::new(cluster, seen)),
         None => client_with_default_state(cluster),
     }
 }

@@ -61,7 +61,9 @@ impl Testbed {
         self.generate_key("registry", "--post-quantum");
         self.pass("registry-key registry.key", &[]);
         containing(self.run("status").out, "proposal new post-quantum").unwrap();
-        self.pass("post-quantum", &[]);
+        let id = self.propose("post-quantum", &[]);
+        assert!(!self.run("status").out.contains("proposal new post-quantum"));
+        (1..3).for_each(|member| drop(self.as_operator(member, &format!("approve {id} --yes"), &[]).ok()));
         self.await_epoch(1, &[0, 1, 2, 3]);
         self.fingerprint(&[0, 1, 2, 3])
     }
@@ -180,6 +182,9 @@ fn forged_replies_receipts_and_configurations_fail_after_the_migration() {
         fs::write(&saved, damaged).unwrap();
         bed.run(&format!("title show {NAME}")).wrong("cluster-pq.toml");
         bed.run("verify old.receipt").wrong("cluster-pq.toml");
+        bed.run("title check old.receipt --predecessor bed/cluster.toml").wrong("If it is damaged");
+        bed.run("ds --offline").wrong("cluster-pq.toml");
+        bed.run("check names.example.").wrong("cluster-pq.toml");
         let curves = bed.cluster("bed/cluster.toml").full_fingerprint().hyphenated();
         for command in [
             "operator join bed/cluster.toml --prepare --dir missing",
@@ -251,6 +256,16 @@ fn each_command_keeps_the_post_quantum_file() {
     fs::remove_file(bed.path("replica-3/cluster-pq.toml")).unwrap();
     bed.operator_recover(3, &format!("--cluster {FILE} --yes")).ok();
     assert_eq!(bed.cluster("bed/replica-3/cluster-pq.toml"), cluster);
+    bed.kill_replica(2);
+    fs::write(bed.path("replica-2/cluster-pq.toml"), "").unwrap();
+    bed.operator_recover(2, &format!("--cluster {FILE} --yes")).ok();
+    assert_eq!(bed.cluster("bed/replica-2/cluster-pq.toml"), cluster);
+
+    steps.next("a client that reaches no replica says that it has not saved the file");
+    (0..2).for_each(|id| bed.kill_replica(id));
+    let run = run_in("offline", &format!("trust add {FILE} --out offline.toml --fingerprint {fingerprint}"));
+    assert!(run.code == 0 && run.err.contains("no replica has confirmed"), "{run:?}");
+    assert!(!saved_in("offline").exists());
 }
 
 #[test]
@@ -319,6 +334,8 @@ fn a_post_quantum_cluster_changes_members_and_is_audited() {
     bed.run_local(&format!("verify second.receipt --trust {FILE} --state fresh")).ok();
     bed.run_local(&format!("trust add {} --out second.toml --fingerprint {second}", bed.address(4, 4))).ok();
     assert!(!bed.run("status").out.contains("still trusts former members"));
+    containing(bed.run_local(&format!("status --cluster {FILE}")).out, "(an earlier file)").unwrap();
+    bed.run_local(&format!("trust add {FILE} --out second.toml --fingerprint {first}")).wrong("trusts former members");
     bed.run_local("verify first.receipt --trust second.toml").refused("lacks the post-quantum signatures");
     bed.run_local(&format!("title show {NAME} --cluster second.toml --state late")).ok();
 

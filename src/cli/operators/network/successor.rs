@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{PlanArgs, member_warnings, now, wrong};
-use crate::cli::support::cluster::{check_state, with_joined_file, with_machine_configuration};
+use crate::cli::support::cluster::{checked, with_joined_file, with_machine_configuration};
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::spinner::spinner;
 use crate::limits::MAX_RECEIPT;
@@ -54,8 +54,8 @@ fn check_key(state_file: &Path, succession: &StreamedSuccession) -> Result<(), F
     // The state file's author chose its cluster file, so that file must neither supply a roster nor change the user's state.
     let cluster = with_joined_file(succession.predecessor.with_curves_only())?;
     let copy = copy_of_state(&cluster).map_err(|error| wrong(format!("cannot read the client state: {error}")))?;
-    let client = with_machine_configuration(Client::new(cluster.clone(), Seen::in_folder(copy.path(), &cluster)));
-    check_state(&client)?;
+    let client =
+        checked(with_machine_configuration(Client::new(cluster.clone(), Seen::in_folder(copy.path(), &cluster))))?;
     let invalid = |why: &dyn std::fmt::Display| wrong(format!("{}: {why}", state_file.display()));
     let (anchor, attested) = (client.anchor(), succession.attested.as_ref());
     if anchor.is_post_quantum() && attested.and_then(|it| anchor.verify_root(&it.root)).is_none() {

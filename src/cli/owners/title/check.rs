@@ -56,7 +56,7 @@ impl Args {
         let old = load(&self.predecessor.or(kept.exists().then_some(kept)).ok_or_else(missing)?)?;
         let text = input::text(&self.receipt, input::read_up_to(&self.receipt, MAX_RECEIPT as u64)?)?;
         let file = self.receipt.display();
-        let (held, replaced) = match self.key_age.verify(&offline_client(old, self.cluster.state.as_deref()), &text) {
+        let (held, replaced) = match self.key_age.verify(&offline_client(old, self.cluster.state.as_deref())?, &text) {
             Ok((proven, replaced)) => (proven.title.fact, replaced),
             Err(error) => return Ok(Report::refused("unproven", &format!("cannot verify {file}: {error}"))),
         };

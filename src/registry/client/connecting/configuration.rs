@@ -302,6 +302,20 @@ impl ProvenConfiguration {
         anchor.with_last_roster(&self.configuration.rosters)
     }
 
+    /// Unstable: whether the members in `file` have been replaced by those in `other`, or were never the cluster's.
+    #[doc(hidden)]
+    pub fn is_earlier(&self, file: &Cluster, other: &Cluster) -> bool {
+        let position = |file: &Cluster| {
+            let own = file.roster()?;
+            self.configuration
+                .rosters
+                .all
+                .iter()
+                .rposition(|it| it.members == own.members && it.committee == own.committee)
+        };
+        position(file) < position(other)
+    }
+
     /// Unstable: splits [`Self::anchors`] into those at or below a zone of `anchor`, and the others. Operators can add any
     /// zone, even the root, so the cluster's fingerprint vouches only for the first.
     #[doc(hidden)]

@@ -14,6 +14,7 @@ use super::offer::Offer;
 use super::state::WorkingCopy;
 use super::takeover::search::SearchList;
 use super::{compat, failure, packages, resolver, self_test, system, takeover};
+use crate::cli::support::cluster::refuse_earlier_file;
 use crate::cli::support::cluster_source::Source;
 use crate::cli::support::output::{Failure, Report, readable};
 use crate::cli::support::views::recoveries;
@@ -84,6 +85,7 @@ impl Install {
         let client = state.client(cluster);
         source.update(&client).await;
         let offer = Offer::fetch(&client, &compat::search_domains(&settings)).await?;
+        refuse_earlier_file(&client, CLUSTER.as_ref())?;
         client.save_anchor();
         if let Some(recovery) = offer.unaccepted.first() {
             return Ok(recoveries::refusal(recovery, None));

@@ -30,7 +30,13 @@ impl Client {
     pub fn save_anchor(&self) {
         let anchor = self.anchor();
         let file = self.state_file(crate::connecting::post_quantum::FILE).filter(|_| anchor.is_post_quantum());
-        let Some((file, proven)) = file.zip(self.configuration()) else { return };
+        let Some(file) = file else { return };
+        let Some(proven) = self.configuration() else {
+            return tracing::warn!(
+                "no replica has confirmed this file, so commands that are given cluster.toml do not use it. Repeat this \
+                 command when the cluster is reachable"
+            );
+        };
         let leads_here = |saved: &Cluster| {
             saved.differs_only_in_members(anchor)
                 && ProvenConfiguration::verify_for(proven.as_bytes(), saved).is_ok()

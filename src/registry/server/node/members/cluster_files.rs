@@ -57,12 +57,7 @@ pub(crate) fn adopt(home: &Path, cluster: &Cluster, proven: &ProvenConfiguration
             "{}: the given cluster file has this one's ID, but other keys",
             home.join(FILE).display()
         );
-        let rosters = &proven.configuration().rosters.all;
-        let position = |file: &Cluster| {
-            let own = file.roster()?;
-            rosters.iter().position(|it| it.members == own.members && it.committee == own.committee)
-        };
-        return if stored == *cluster || position(cluster) < position(&stored) { Ok(()) } else { save(home, cluster) };
+        return if stored == *cluster || proven.is_earlier(cluster, &stored) { Ok(()) } else { save(home, cluster) };
     }
     let is_missing = stored?.is_none();
     let Some(crossed) = proven.post_quantum_file(cluster).filter(|_| is_missing) else { return Ok(()) };

@@ -42,7 +42,7 @@ impl Examination {
             self.restore_files(&backup.path, bar)?;
         }
         // Without this file, the replica and `operator rejoin` would trust curve keys.
-        if self.trusted.is_post_quantum() && !cluster_files::is_saved(home) {
+        if self.trusted.is_post_quantum() && !matches!(cluster_files::saved(home, self.trusted.network), Ok(Some(_))) {
             as_owner(home, || cluster_files::save(home, &self.trusted).map_err(io::Error::other))?;
         }
         if self.is_incomplete() {
