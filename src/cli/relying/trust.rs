@@ -71,7 +71,7 @@ pub struct Add {
     /// Expected cluster fingerprint, as published by the operators
     #[arg(long, value_name = "FINGERPRINT")]
     fingerprint: Option<String>,
-    /// Write the cluster file here and its `trust` folder beside it, and leave the default cluster unchanged
+    /// Write the cluster file here, with its roots and trust anchors beside it, and leave the default cluster unchanged
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Replace the default cluster with its successor, and keep the old file as predecessor.toml
@@ -184,17 +184,17 @@ impl Add {
         let source = Source::new(&self.source);
         let (cluster, text) = source.read(self.fingerprint.as_deref()).await?;
         let file = self.file(&cluster)?;
-        let is_post_quantum = cluster.is_post_quantum();
-        let client = client_with_default_state(cluster)?.with_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS));
+        let client =
+            client_with_default_state(cluster.clone())?.with_timeout(Duration::from_millis(REQUEST_TIMEOUT_MS));
         source.update(&client).await;
         // A cluster file can be added offline, and `trust refresh` fetches newer roots later.
         let authorities = match source {
             // A post-quantum file voids the saved list, if earlier members have signed that.
-            Source::File(_) if !is_post_quantum => client.known_authorities(),
+            Source::File(_) if !cluster.is_post_quantum() => client.known_authorities(),
             _ => client.best_authorities().await,
         };
         // These need a configuration, which a file source gets only from the request above.
-        refuse_earlier_file(&client, &file)?;
+        refuse_earlier_file(&cluster, &client, &file)?;
         client.save_anchor();
         let roots = authorities.map_or_else(|_| to_pem(&client.anchor().ca), |it| root_bundle::bundle(&it.body, ""));
         write(&file, &text, roots, &client).map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
@@ -219,15 +219,11 @@ impl Add {
         let before = file.exists().then(|| Cluster::load(&file)).transpose();
         let before =
             before.map_err(|error| Failure::Usage(format!("{error}. If it is damaged, delete it and try again")))?;
-        let is_update = |before: &Cluster| cluster.is_post_quantum() && before.differs_only_in_members(cluster);
+        let is_update = |before: &Cluster| {
+            (cluster.is_post_quantum() || before.is_post_quantum()) && before.differs_only_in_members(cluster)
+        };
         if let Some(before) = before.filter(|it| it.full_fingerprint() != cluster.full_fingerprint() && !is_update(it))
         {
-            if before.is_post_quantum() && before.differs_only_in_members(cluster) {
-                return Err(Failure::Usage(format!(
-                    "{} is this cluster's post-quantum file, which supersedes the given one. Nothing was changed",
-                    file.display()
-                )));
-            }
             if self.replace {
                 let kept = file::replace(&predecessor_file(&file), input::read_text(&file)?.as_bytes(), 0o644);
                 return kept.map(|()| file).map_err(|error| Failure::Usage(error.to_string()));

@@ -116,18 +116,32 @@ pub fn checked(client: Client) -> Result<Client, Failure> {
     }
 }
 
-/// Fails if the client's cluster file would bring back members that the one at `path` no longer trusts.
-pub fn refuse_earlier_file(client: &Client, path: &Path) -> Result<(), Failure> {
-    let given = client.anchor();
-    let is_later = |kept: &Cluster| client.configuration().is_some_and(|proven| proven.is_earlier(given, kept));
-    match Cluster::load(path).ok().filter(|kept| kept.differs_only_in_members(given) && is_later(kept)) {
-        Some(kept) => Err(Failure::Usage(format!(
-            "the given file trusts former members, and {} is a later one, with the fingerprint {}. Nothing was changed",
-            path.display(),
-            kept.full_fingerprint()
-        ))),
-        None => Ok(()),
+/// Fails if writing `given` to `path` would undo a migration, or bring back former members. `client` was made from `given`.
+pub fn refuse_earlier_file(given: &Cluster, client: &Client, path: &Path) -> Result<(), Failure> {
+    let in_use = match Cluster::load(path) {
+        Ok(kept) if kept.is_post_quantum() => Some(kept),
+        // The file in the client's state takes the place of `cluster.toml`.
+        Ok(_) if given.is_post_quantum() => {
+            client.state_file(post_quantum::FILE).and_then(|it| Cluster::load(&it).ok())
+        }
+        _ => None,
+    };
+    let Some(in_use) = in_use.filter(|it| it != given && it.differs_only_in_members(given)) else { return Ok(()) };
+    let fingerprint = in_use.full_fingerprint();
+    let proven = client.configuration().filter(|it| ProvenConfiguration::verify_for(it.as_bytes(), &in_use).is_ok());
+    if !given.is_post_quantum() || proven.as_ref().is_some_and(|it| it.is_earlier(given, &in_use)) {
+        return Err(Failure::Usage(format!(
+            "{}: the post-quantum file in use, with the fingerprint {fingerprint}, supersedes the given one. Nothing was changed",
+            path.display()
+        )));
     }
+    if proven.is_none() {
+        tracing::warn!(
+            "the given file replaces the one with the fingerprint {fingerprint}, and no replica has shown that it is later. An \
+             earlier file trusts former members, so check which fingerprint the operators publish now"
+        );
+    }
+    Ok(())
 }
 
 /// On a joined machine, even a user without saved state starts from the current members.

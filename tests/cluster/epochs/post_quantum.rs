@@ -335,7 +335,13 @@ fn a_post_quantum_cluster_changes_members_and_is_audited() {
     bed.run_local(&format!("trust add {} --out second.toml --fingerprint {second}", bed.address(4, 4))).ok();
     assert!(!bed.run("status").out.contains("still trusts former members"));
     containing(bed.run_local(&format!("status --cluster {FILE}")).out, "(an earlier file)").unwrap();
-    bed.run_local(&format!("trust add {FILE} --out second.toml --fingerprint {first}")).wrong("trusts former members");
+    let curves = bed.cluster("bed/cluster.toml").full_fingerprint().hyphenated();
+    fs::copy(bed.path("cluster.toml"), bed.file("curves.toml")).unwrap();
+    for (given, fingerprint, kept) in
+        [(FILE, &first, "second.toml"), (FILE, &first, "curves.toml"), ("bed/cluster.toml", &curves, "second.toml")]
+    {
+        bed.run_local(&format!("trust add {given} --out {kept} --fingerprint {fingerprint}")).wrong("supersedes");
+    }
     bed.run_local("verify first.receipt --trust second.toml").refused("lacks the post-quantum signatures");
     bed.run_local(&format!("title show {NAME} --cluster second.toml --state late")).ok();
 

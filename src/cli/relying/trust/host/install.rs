@@ -82,10 +82,10 @@ impl Install {
         let file_fingerprint = cluster.fingerprint();
         // The client works on a copy of its state until the changes are accepted.
         let state = WorkingCopy::new().map_err(failure)?;
-        let client = state.client(cluster);
+        let client = state.client(cluster.clone())?;
         source.update(&client).await;
         let offer = Offer::fetch(&client, &compat::search_domains(&settings)).await?;
-        refuse_earlier_file(&client, CLUSTER.as_ref())?;
+        refuse_earlier_file(&cluster, &client, CLUSTER.as_ref())?;
         client.save_anchor();
         if let Some(recovery) = offer.unaccepted.first() {
             return Ok(recoveries::refusal(recovery, None));
@@ -180,8 +180,9 @@ impl Install {
         }
         let (cluster, text) = source.read(self.fingerprint.as_deref().or(installed)).await?;
         let is_update = || {
-            cluster.is_post_quantum()
-                && Cluster::load(CLUSTER.as_ref()).is_ok_and(|it| it.differs_only_in_members(&cluster))
+            Cluster::load(CLUSTER.as_ref()).is_ok_and(|it| {
+                (cluster.is_post_quantum() || it.is_post_quantum()) && it.differs_only_in_members(&cluster)
+            })
         };
         match installed.filter(|installed| *installed != cluster.fingerprint() && !is_update()) {
             Some(other) => {

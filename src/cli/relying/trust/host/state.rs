@@ -28,9 +28,17 @@ impl WorkingCopy {
         Ok(Self(copy))
     }
 
-    pub(super) fn client(&self, cluster: Cluster) -> Client {
+    pub(super) fn client(&self, cluster: Cluster) -> Result<Client, Failure> {
         let seen = Seen::in_folder(self.0.path(), &cluster);
-        Client::new(cluster, seen)
+        let client = Client::new(cluster, seen);
+        match client.state_error() {
+            // The error's path is that of the copy.
+            Some(_) => Err(Failure::Usage(format!(
+                "the post-quantum cluster file in {STATE} is damaged: run `torrens trust install URL --fingerprint …` with the \
+                 post-quantum fingerprint"
+            ))),
+            None => Ok(client),
+        }
     }
 
     /// Replaces the shared state. Returns the paths whose permissions or owner were wrong.
@@ -67,7 +75,7 @@ pub(in crate::cli) async fn with_shared_state<T>(
 ) -> Result<T, Failure> {
     let _lock = installation::lock().map_err(failure)?;
     let state = WorkingCopy::new().map_err(failure)?;
-    let result = work(state.client(cluster)).await?;
+    let result = work(state.client(cluster)?).await?;
     state.publish().map_err(failure)?;
     Ok(result)
 }

@@ -61,7 +61,7 @@ impl Update {
         let (cluster, cluster_file) = Source::new(CLUSTER).read(Some(&installation.fingerprint)).await?;
         let state = WorkingCopy::new().map_err(failure)?;
         let repaired = state.publish().map_err(failure)?;
-        let fetched = Offer::fetch(&state.client(cluster), &compat::search_domains(&settings)).await;
+        let fetched = Offer::fetch(&state.client(cluster)?, &compat::search_domains(&settings)).await;
         state.publish().map_err(failure)?;
         let mut offer = fetched.map_err(|error| {
             if settings.is_behind_resolved() && !installed.contains_key(&files::unit_path(VALIDATOR)) {
