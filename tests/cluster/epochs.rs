@@ -323,7 +323,7 @@ fn a_change_that_cannot_succeed_leaves_the_epoch_as_it_was() {
     assert_eq!(prepare(), prepare());
     let _member = bed.start_replica(4);
     bed.await_epoch(1, &[0, 1, 2, 3, 4]);
-    bed.as_operator(4, &format!("new add-member {card}"), &[]).refused("is a duplicate");
+    bed.as_operator(4, &format!("new add-member {card}"), &[]).wrong("is already an address of replica-4");
     write(bed, "joined", "");
 }
 
