@@ -11,6 +11,7 @@ use rand_core::{OsRng, RngCore};
 
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::internal::MemberSecret;
 use torrens_driver::FoundingShares;
 use torrens_driver::heads::ThresholdKey;
 use torrens_machine::genesis::Genesis;
@@ -200,6 +201,7 @@ impl Keys {
             Some(entry) => store.peek(entry).ok()?.block_key()?,
             None => SecretKey::from_seed(&bundle.identity.seed()),
         };
+        let identity = identity.countersigned_by(Arc::new(MemberSecret::of(&bundle.identity)));
         if machine.configuration().committee.is_none() {
             let FoundingShares { coin, sealing, head } = founding_shares(bundle, &self.genesis).ok()??;
             return Some(Secrets { identity, coin, sealing, heads: head });
