@@ -41,6 +41,7 @@ class Scenario(Site):
             self.start_machines,
             self.refusals_change_nothing,
             self.failed_test_rolls_back,
+            self.failed_change_of_file_rolls_back,
             self.killed_installation,
             self.install,
             self.key_lookup,
@@ -118,6 +119,14 @@ class Scenario(Site):
             self.check_restored(host)
 
         concurrently(check, self.hosts)
+
+    def failed_change_of_file_rolls_back(self) -> None:
+        host = self.hosts[0]
+        host.run(f"{self.released_command()} --yes")
+        with blocked_dns(host):
+            host.fails(f"{self.command} --yes", "The changes were undone")
+        host.run("torrens trust update && torrens trust uninstall")
+        self.check_restored(host)
 
     def killed_installation(self) -> None:
         host = self.hosts[0]

@@ -8,7 +8,7 @@ use super::packaged;
 use torrens_client::cluster::Zone;
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::internal::{post_quantum, public_key};
-use torrens_client::seen::{Seen, folder_of_user};
+use torrens_client::seen::Seen;
 use torrens_client::shell::shell_word;
 use torrens_client::{Client, Cluster};
 use torrens_core::crypto::ed25519::PublicKey;
@@ -118,24 +118,34 @@ pub fn checked(client: Client) -> Result<Client, Failure> {
 
 /// Fails if writing `given` to `path` would undo a migration, or bring back former members. `client` was made from `given`.
 pub fn refuse_earlier_file(given: &Cluster, client: &Client, path: &Path) -> Result<(), Failure> {
-    let in_use = match Cluster::load(path) {
-        Ok(kept) if kept.is_post_quantum() => Some(kept),
-        // The file in the client's state takes the place of `cluster.toml`.
-        Ok(_) if given.is_post_quantum() => {
-            client.state_file(post_quantum::FILE).and_then(|it| Cluster::load(&it).ok())
-        }
-        _ => None,
-    };
-    let Some(in_use) = in_use.filter(|it| it != given && it.differs_only_in_members(given)) else { return Ok(()) };
-    let fingerprint = in_use.full_fingerprint();
-    let proven = client.configuration().filter(|it| ProvenConfiguration::verify_for(it.as_bytes(), &in_use).is_ok());
-    if !given.is_post_quantum() || proven.as_ref().is_some_and(|it| it.is_earlier(given, &in_use)) {
-        return Err(Failure::Usage(format!(
-            "{}: the post-quantum file in use, with the fingerprint {fingerprint}, supersedes the given one. Nothing was changed",
-            path.display()
-        )));
+    let mut files = vec![path.to_owned()];
+    let is_default = |path: &Path| is_installed(path) || own_file().is_some_and(|it| it == path);
+    // A new file that is not the default replaces nothing, and an old receipt may need it.
+    let replaces = Cluster::load(path).map_or_else(|_| is_default(path), |kept| kept != *given);
+    if given.is_post_quantum() && replaces {
+        files.extend(client.state_file(post_quantum::FILE));
+        files.push(post_quantum::saved_file(Path::new(JOINED_STATE), given.network));
+        files.extend(packaged::cluster_file());
+        files.push(JOINED_CLUSTER.into());
     }
-    if proven.is_none() {
+    let mut unordered = None;
+    for file in files {
+        let is_rival = |it: &Cluster| it.is_post_quantum() && it != given && it.differs_only_in_members(given);
+        let Some(in_use) = Cluster::load(&file).ok().filter(is_rival) else { continue };
+        let fingerprint = in_use.full_fingerprint();
+        let proven =
+            client.configuration().filter(|it| ProvenConfiguration::verify_for(it.as_bytes(), &in_use).is_ok());
+        if !given.is_post_quantum() || proven.as_ref().is_some_and(|it| it.is_earlier(given, &in_use)) {
+            return Err(Failure::Usage(format!(
+                "{}: this post-quantum file, with the fingerprint {fingerprint}, supersedes the given one. Nothing was changed",
+                file.display()
+            )));
+        }
+        if proven.is_none() {
+            unordered.get_or_insert(fingerprint);
+        }
+    }
+    if let Some(fingerprint) = unordered {
         tracing::warn!(
             "the given file replaces the one with the fingerprint {fingerprint}, and no replica has shown that it is later. An \
              earlier file trusts former members, so check which fingerprint the operators publish now"
@@ -160,7 +170,7 @@ pub fn is_installed(cluster: &Path) -> bool {
 
 /// A client for a command without --state. It needs no saved state, so a missing home directory causes no warning.
 pub fn client_with_default_state(cluster: Cluster) -> Result<Client, Failure> {
-    let seen = folder_of_user().map_or_else(Seen::in_memory, |folder| Seen::in_folder(&folder, &cluster));
+    let seen = post_quantum::state_of_user().map_or_else(Seen::in_memory, |folder| Seen::in_folder(&folder, &cluster));
     checked(with_machine_configuration(Client::new(cluster, seen)))
 }
 

@@ -11,9 +11,8 @@ use torrens_ceremony::plan::Plan;
 use torrens_ceremony::{Card, MemberKeys};
 use torrens_client::input::read_text;
 use torrens_client::internal::KeyLabels;
-use torrens_client::internal::post_quantum::{FILE, saved_file};
+use torrens_client::internal::post_quantum::{FILE, saved_file, state_of_user};
 use torrens_client::internal::public_key::has_prefix;
-use torrens_client::seen::folder_of_user;
 use torrens_client::{Cluster, keyfile};
 use torrens_core::internal::OwnerKey;
 use torrens_registry::internal::post_quantum::MAX_ROSTER_MEMBERS;
@@ -78,7 +77,7 @@ pub fn prefer_saved<'h>(cluster: Cluster, homes: impl IntoIterator<Item = &'h Pa
     if cluster.is_post_quantum() {
         return Ok(cluster);
     }
-    let states = [Some(JOINED_STATE.into()), folder_of_user()].into_iter().flatten();
+    let states = [Some(JOINED_STATE.into()), state_of_user()].into_iter().flatten();
     let in_states = states.map(|state| saved_file(&state, cluster.network));
     for file in homes.into_iter().map(|home| home.join(FILE)).chain(in_states) {
         if let Some(saved) = cluster.saved_replacement(&file)? {

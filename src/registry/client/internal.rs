@@ -30,7 +30,7 @@ pub fn some_of(items: &[String], count: usize) -> String {
 /// The post-quantum cluster file, and attested proofs.
 pub mod post_quantum {
     pub use crate::connecting::configuration::{ATTESTED_PROOF_PATH, AttestedProof};
-    pub use crate::connecting::post_quantum::{FILE, QUERY, saved_file};
+    pub use crate::connecting::post_quantum::{FILE, QUERY, saved_file, state_of_user};
     pub use crate::report::receipt::ATTESTED_VERSION;
 }
 

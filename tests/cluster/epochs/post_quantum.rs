@@ -1,7 +1,8 @@
 //! A testbed migrates, and an attacker with its link keys and its state root key faces real clients.
 
-use std::fs;
-use std::process::Stdio;
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -213,6 +214,17 @@ fn each_command_keeps_the_post_quantum_file() {
     run_in("new", &format!("trust add {FILE} --out added.toml --fingerprint {fingerprint}")).ok();
     assert_eq!(Cluster::load(&saved_in("new")).unwrap(), cluster);
 
+    steps.next("another user's home is no damaged state");
+    DirBuilder::new().mode(0o000).create(bed.file("closed")).unwrap();
+    for line in [format!("title show {NAME} --cluster {FILE}"), format!("ds --offline --cluster {FILE}")] {
+        // In a user namespace without a mapping, not even root can enter the directory.
+        let mut command = Command::new("unshare");
+        command.args(["--user", env!("CARGO_BIN_EXE_torrens")]).args(line.split_whitespace());
+        let run = Run::of(command.current_dir(bed.folder.path()).env("XDG_STATE_HOME", bed.file("closed")));
+        assert!(run.code == 0 && run.err.contains("continuing without client state"), "{run:?}");
+    }
+    fs::remove_dir(bed.file("closed")).unwrap();
+
     steps.next("only the founders' file leads to a saved one");
     fs::write(bed.file("unsigned.toml"), curves.to_toml()).unwrap();
     run_in("unsigned", &format!("title show {NAME} --cluster unsigned.toml")).ok();
@@ -342,6 +354,9 @@ fn a_post_quantum_cluster_changes_members_and_is_audited() {
     {
         bed.run_local(&format!("trust add {given} --out {kept} --fingerprint {fingerprint}")).wrong("supersedes");
     }
+    let mut without_default = bed.local(&format!("trust add {FILE} --fingerprint {first}"));
+    Run::of(without_default.env("XDG_CONFIG_HOME", bed.file("no-default"))).wrong("supersedes");
+    bed.run_local(&format!("trust add {FILE} --out for-old-receipts.toml --fingerprint {first}")).ok();
     bed.run_local("verify first.receipt --trust second.toml").refused("lacks the post-quantum signatures");
     bed.run_local(&format!("title show {NAME} --cluster second.toml --state late")).ok();
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::configuration::replica;
 use super::head::chain::{ChainedHead, roster_proof};
+use super::seen::folder_of_user;
 use crate::Cluster;
 use crate::input::InputError;
 use crate::input::fingerprint::{self, Malformed};
@@ -26,6 +27,18 @@ pub const QUERY: &str = "attested";
 /// Where a client's state keeps the file.
 pub fn saved_file(state: &Path, network: Digest) -> PathBuf {
     state.join(format!("{network}.{FILE}"))
+}
+
+/// The user's state directory, unless the user cannot reach it: a daemon often inherits root's `HOME`.
+pub fn state_of_user() -> Option<PathBuf> {
+    let folder = folder_of_user()?;
+    match folder.symlink_metadata() {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            tracing::warn!("{}: {error}; continuing without client state. Set XDG_STATE_HOME", folder.display());
+            None
+        }
+        _ => Some(folder),
+    }
 }
 
 /// Whether `trusted` or one of its successors has attested this encoded state root.

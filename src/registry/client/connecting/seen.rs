@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use self::recoveries::Epochs;
 use super::head::ChainedHead;
+use super::post_quantum::state_of_user;
 use crate::Cluster;
 use torrens_core::crypto::bls::HeadKey;
 use torrens_core::crypto::digest::Digest;
@@ -55,11 +56,10 @@ impl Seen {
     /// What this user has seen of the cluster. A file that cannot be used is a warning: the command still works, but
     /// the next one starts from nothing.
     pub fn of_user(cluster: &Cluster) -> Self {
-        let Some(folder) = folder_of_user() else {
+        if folder_of_user().is_none() {
             tracing::warn!("neither XDG_STATE_HOME nor HOME is set: the last observed height will not be saved");
-            return Self::in_memory();
-        };
-        Self::in_folder(&folder, cluster)
+        }
+        state_of_user().map_or_else(Self::in_memory, |folder| Self::in_folder(&folder, cluster))
     }
 
     pub fn in_folder(folder: &Path, cluster: &Cluster) -> Self {

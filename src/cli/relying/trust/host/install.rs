@@ -292,6 +292,7 @@ fn roll_back(
     eprintln!("Undoing the changes...");
     let Some(previous) = previous else { return installation.remove() };
     installation.is_taking_over = previous.settings.takes_over() && claims.has_resolv_conf();
+    installation.fingerprint = previous.fingerprint;
     installation.settings = previous.settings;
     installation.consent = previous.consent;
     let applied = installation.apply(files);
