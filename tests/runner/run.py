@@ -92,9 +92,10 @@ class Run:
     def execute(self) -> None:
         self._save()
         pending = [row for row in self._rows if row.name not in self._reused]
+        pending.sort(key=lambda it: not self._has_failed(it))
         background: list[Future[None]] = []
         with ThreadPoolExecutor(1) as lane:
-            for row in sorted(pending, key=lambda it: not self._has_failed(it)):
+            for index, row in enumerate(pending):
                 if self._executor.stopped.is_set():
                     break
                 is_installed = self._executor.install(row)
@@ -105,6 +106,9 @@ class Run:
                 elif not self._executor.build(row):
                     self._record(row, INTERRUPTED if self._executor.stopped.is_set() else FAILED)
                 elif row.background:
+                    # A later build would take the processor from this row while its time limit runs.
+                    for beside in itertools.takewhile(lambda it: it.background or it.waits, pending[index:]):
+                        self._executor.build(beside)
                     background.append(lane.submit(self._check, row))
                 else:
                     self._check(row)

@@ -161,6 +161,12 @@ class Runner(unittest.TestCase):
         self.rows = [replace(lint, background=True), replace(row("a", "touch go"), waits=True), row("b")]
         self.check("ci", 1, "a lint b")
 
+    def test_no_build_starts_beside_a_background_row(self) -> None:
+        waiting = replace(row("b", "sleep 1"), waits=True, builds=("sleep 1; echo build >>trace",))
+        lint = Row("lint", "ci", "test -e trace", ("src",), background=True)
+        self.rows = [lint, waiting, replace(row("c"), builds=("echo later >>trace",))]
+        self.check("ci", 0, "build b later c")
+
     def test_ci_ignores_stored_results(self) -> None:
         self.rows = [row("a")]
         self.check("release", 0, "a")

@@ -23,6 +23,8 @@ CONTAINERS = (*DRILLS_AND_LAB, "tests/hosts", "tests/forgery")
 SCENARIOS = {*CHAOS_AND_WEAR, *CONTAINERS, "tests/platforms", "tests/proofs"}
 CODE = (*SOURCE, *sorted({*glob("tests/[a-z]*")} - SCENARIOS), "benches", "*.toml")
 DOCS = (*CODE, "docs")
+# What the crates' own tests read, without the integration tests.
+CRATES = (*SOURCE, "tests/golden", "tests/vectors", "tests/support", "tests/fuzz")
 SCRIPTS = (*CODE, "tests", "tests/runner/table.py")
 EVERYTHING = (*DOCS, "tests", "*.md", "benches/*.md", "tests/*/*.md", "LICENSE", "Makefile")
 
@@ -61,18 +63,28 @@ def simulate(name: str, tier: str, build: str, seed: int, options: str) -> Row:
     return Row(f"simulator-{name}", tier, command, SOURCE, builds=(build,), seed=seed)
 
 
+def mutants(name: str, arguments: str) -> Row:
+    inputs = (*CRATES, "tests/mutants.sh")
+    return Row(f"mutants-{name}", "release", f"tests/mutants.sh {arguments}", inputs, builds=(MUTANTS,))
+
+
+def in_background(*rows: Row) -> list[Row]:
+    return [replace(it, background=True) for it in rows]
+
+
 def lab(name: str, tier: str, build: str, command: str, seed: int | None = None) -> Row:
     """Real replicas in private namespaces. Only the drills follow the manual."""
     command = f"{PYTHON} {command} --binary {DIST_BINARY if build == DIST else DEBUG_BINARY}"
-    inputs = (*CODE, *CHAOS_AND_WEAR) if name.startswith(("chaos", "wear")) else (*DOCS, *DRILLS_AND_LAB)
-    return Row(name, tier, command, inputs, "lab", (build,), seed=seed, root=True, waits=True)
+    inputs = CHAOS_AND_WEAR if name.startswith(("chaos", "wear")) else ("docs", *DRILLS_AND_LAB)
+    return Row(name, tier, command, (*SOURCE, *inputs), "lab", (build,), seed=seed, root=True, waits=True)
 
 
 def upgrade(name: str, tier: str, build: str, release: str) -> Row:
     new = DIST_BINARY if build == DIST else DEBUG_BINARY
     old = f'"$TARGET/compat/{release}/torrens"'
     command = f'{VENV} tests/compat/upgrade.py {old} {new} "${{COMPAT_PORT_BASE:-25000}}" {DEBUG_BINARY}'
-    return Row(name, tier, command, CODE, "tests", (DEBUG, build, f"tests/compat/build_release.sh {release}"))
+    inputs = (*CRATES, "tests/compat", "tests/reference")
+    return Row(name, tier, command, inputs, "tests", (DEBUG, build, f"tests/compat/build_release.sh {release}"))
 
 
 def containers(name: str, command: str) -> Row:
@@ -80,11 +92,12 @@ def containers(name: str, command: str) -> Row:
     command = f'PYTHONPATH=tests {VENV} -m {command} --binary {DIST_BINARY} --cache "$TARGET/tmp/hosts" {releases}'
     # The earlier releases reuse the dependencies of the debug build.
     builds = (DEBUG, DIST, *(f"tests/compat/build_release.sh {it}" for it in JOINED_BY))
-    return Row(name, "release", command, (*DOCS, *CONTAINERS), "containers", builds, root=True, waits=True)
+    inputs = (*SOURCE, "docs", *CONTAINERS, "tests/compat/build_release.sh")
+    return Row(name, "release", command, inputs, "containers", builds, root=True, waits=True)
 
 
 def platform(name: str, command: str, *builds: str) -> Row:
-    inputs = (*CODE, "tests/platforms")
+    inputs = (*CRATES, "tests/platforms")
     return Row(f"platform-{name}", "release", f"tests/platforms/{command}", inputs, "platforms", builds)
 
 
@@ -172,10 +185,6 @@ _ROWS = (
     Row("clippy-owner", "release", "cargo clippy -p torrens --no-default-features -- -D warnings", CODE),
     Row("rustdoc", "release", f"{RUSTDOC} --document-private-items", DOCS),
     long("unit", CODE, ""),
-    long("sim", CODE, "torrens_sim "),
-    long("sim-epochs", CODE, "torrens_sim tests::"),
-    long("sim-ca", CODE, "torrens_sim scenarios::authorities::"),
-    long("sim-zones", CODE, "torrens_sim scenarios::large_changes::", "torrens_sim scenarios::zone"),
     long("agent", DOCS, *main("agent::")),
     long("ca", DOCS, *main("ca::")),
     long("cluster-epochs", DOCS, *main("cluster::epochs::")),
@@ -188,12 +197,6 @@ _ROWS = (
         command=f"{TERRAFORM}; {PYTHON} runner.rust",
         internet=True,
     ),
-    *(Row(f"fuzz-signed-{it}", "release", FUZZ_SIGNED, CODE, builds=(TESTS,), seed=it) for it in (0, 1000)),
-    # Only a debug build checks reloaded state and presignatures.
-    simulate("debug", "release", DEBUG, 100, "--seeds 100"),
-    *(simulate(f"epochs-{it}", "release", DEBUG, it, "--epochs --seeds 8") for it in (2, 10)),
-    simulate("twins", "release", DEBUG, 0, "--twins --count 2000"),
-    *(simulate(f"dist-{it}", "release", DIST, it, "--seeds 200") for it in (200, 400, 600)),
     *(upgrade(f"upgrade-{it}", "release", DIST, it) for it in RELEASES),
     *(lab(f"chaos-{it}", "release", DIST, CHAOS, seed=it) for it in (0, 2)),
     lab("wear-one-epoch", "release", DIST, WEAR),
@@ -202,6 +205,21 @@ _ROWS = (
     *(lab(f"drills-{name}", "release", DEBUG, f"drills '^({it})[.]'") for name, it in DRILLS.items()),
     *(lab(f"decade-{it}", "release", DEBUG, "drills.decade --seed $SEED", seed=it) for it in range(3)),
     *(lab(f"adoption-{it}", "release", DEBUG, f"drills.adoption {it}") for it in ("unsigned", "signed")),
+    # These rows use the processor time that the containers leave.
+    *in_background(
+        long("sim", CRATES, "torrens_sim "),
+        long("sim-faults", CRATES, "torrens_sim tests::"),
+        long("sim-epochs", CRATES, "torrens_sim tests::epochs::"),
+        long("sim-post-quantum", CRATES, "torrens_sim tests::epochs::post_quantum::"),
+        long("sim-ca", CRATES, "torrens_sim scenarios::authorities::"),
+        long("sim-zones", CRATES, "torrens_sim scenarios::large_changes::", "torrens_sim scenarios::zone"),
+        # Only a debug build checks reloaded state and presignatures.
+        simulate("debug", "release", DEBUG, 100, "--seeds 100"),
+        *(simulate(f"epochs-{it}", "release", DEBUG, it, "--epochs --seeds 8") for it in (2, 10)),
+        simulate("twins", "release", DEBUG, 0, "--twins --count 2000"),
+        *(simulate(f"dist-{it}", "release", DIST, it, "--seeds 200") for it in (200, 400, 600)),
+        *(Row(f"fuzz-signed-{it}", "release", FUZZ_SIGNED, CRATES, builds=(TESTS,), seed=it) for it in (0, 1000)),
+    ),
     containers("hosts-founding", "hosts --scenario founding --algorithm ecdsap256sha256"),
     containers("hosts-trust-12", "hosts --scenario trust --algorithm ed25519"),
     containers("hosts-trust-13", "hosts --scenario trust --algorithm ecdsap256sha256 --debian 13"),
@@ -217,11 +235,11 @@ _ROWS = (
     ),
     Row("proofs", "release", f"{PYTHON} proofs", ("tests/proofs", "tests/vectors"), "coq"),
     # Each of the remaining groups compiles the workspace in its own way.
-    Row("timing", "release", "make timing PROFILE=dist", (*CODE, "Makefile")),
-    Row("mutants-planted", "release", "tests/mutants.sh planted", CODE, builds=(MUTANTS,)),
-    Row("mutants-fixed-1", "release", "tests/mutants.sh fixed '^[A-L]'", CODE, builds=(MUTANTS,)),
-    Row("mutants-fixed-2", "release", "tests/mutants.sh fixed '^[^A-L]'", CODE, builds=(MUTANTS,)),
-    Row("fuzz", "release", "tests/fuzz/run.sh 20 $SEED", CODE, builds=(TESTS,), seed=0),
+    Row("timing", "release", "make timing PROFILE=dist", (*CRATES, "Makefile")),
+    mutants("planted", "planted"),
+    mutants("fixed-1", "fixed '^[A-L]'"),
+    mutants("fixed-2", "fixed '^[^A-L]'"),
+    Row("fuzz", "release", "tests/fuzz/run.sh 20 $SEED", CRATES, builds=(TESTS,), seed=0),
     platform("aarch64-golden", "aarch64.sh golden"),
     platform("aarch64-quorum", f"aarch64.sh cluster {DEBUG_BINARY}", DEBUG),
     platform("macos", "macos.sh"),
