@@ -11,7 +11,7 @@ use torrens::client::internal::public_key;
 use torrens::client::internal::sheet::{Codes, Owners};
 use torrens::client::passkey::Passkey;
 use torrens::client::report::lines;
-use torrens::client::{Cluster, input};
+use torrens::client::{Cluster, PublicKey, input};
 use torrens::config::member::read_card;
 use torrens::crypto::digest::Digest;
 use torrens::directory::claim::ClaimCode;
@@ -124,7 +124,7 @@ pub fn sheets(bytes: &[u8]) {
         let rows = Owners::parse(owners).rows;
         let keys: Vec<_> = rows
             .iter()
-            .map(|row| codes.key_for_offer(row, &torrens_client::PublicKey([0; 32]), Digest::ZERO, Digest::ZERO))
+            .map(|row| codes.key_for_offer(row, &PublicKey([0; 32]), Digest::ZERO, Digest::ZERO))
             .collect();
         let saved = Codes::parse(codes.to_bytes()).unwrap();
         assert!(rows.iter().zip(keys).all(|(row, key)| saved.key_of(&row.title) == Some(key)));
