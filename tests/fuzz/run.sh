@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs fuzz targets under libFuzzer, with the stable toolchain and without a sanitizer.
-# Usage: run.sh SECONDS SEED [TARGET...]
+# Usage: run.sh SECONDS SEED [TARGET...]. With 0 seconds, it only builds them.
 # New inputs, logs and crashes go to the cargo target directory. Add a crashing input to tests/fuzz/corpus with its fix.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -20,6 +20,7 @@ fi
 # Selecting the workspace and a test gives the dependencies the features with which `make test` compiled them.
 RUSTC_WORKSPACE_WRAPPER=$PWD/tests/fuzz/instrument.sh CARGO_INCREMENTAL=0 \
   cargo build --workspace --test fuzz_sample "${@/#/--bin=}"
+((seconds > 0)) || exit 0
 
 fuzz() {
   local target=$1 log=$out/$1.log found=$out/corpus/$1

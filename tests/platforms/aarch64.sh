@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Cross-compiles for aarch64 and runs the result under QEMU: aarch64.sh golden | cluster NATIVE_BINARY
+# Cross-compiles for aarch64 and runs the result under QEMU: aarch64.sh build-golden | golden | build | cluster NATIVE_BINARY
 . tests/platforms/common.sh
 
 target=aarch64-unknown-linux-gnu
@@ -76,15 +76,14 @@ quorum() {
 }
 
 case $1 in
+build-golden) cross test -p torrens-sim --lib --no-run ;;
 golden)
   cross test -p torrens-sim --lib a_change_of_the_rules | tee "$work/golden.log"
   grep -q ' 1 passed' "$work/golden.log"
   ;;
-cluster)
-  # Selecting a test gives the dependencies the same features as for the golden logs.
-  cross build -p torrens --bin torrens --test allocations
-  isolated "$0" quorum "$2"
-  ;;
+# Selecting a test gives the dependencies the same features as for the golden logs.
+build) cross build -p torrens --bin torrens --test allocations ;;
+cluster) isolated "$0" quorum "$2" ;;
 quorum) quorum "$2" ;;
 *) exit 2 ;;
 esac

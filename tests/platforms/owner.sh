@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the static owner-only binary: owner.sh alone NATIVE_BINARY | reproduce
+# Tests the static owner-only binary: owner.sh build | alone NATIVE_BINARY | reproduce
 . tests/platforms/common.sh
 
 # Uses the binary in a root directory that has no library, shell or device.
@@ -28,7 +28,6 @@ reproduce() {
   # The release tier rewrites its verdicts while it runs.
   git diff --quiet HEAD -- . ':!.ci/verdicts.txt' || { echo "error: commit your changes first" >&2 && exit 1; }
   local cargo_home=${CARGO_HOME:-$HOME/.cargo} other="$work/second build"
-  deploy/owner-binary.sh "$work/torrens-owner"
   rm -rf "$other/source" && mkdir -p "$other/source"
   ln -sfn "$cargo_home" "$other/cargo"
   git archive HEAD | tar -x -m -C "$other/source"
@@ -38,10 +37,8 @@ reproduce() {
 }
 
 case $1 in
-alone)
-  deploy/owner-binary.sh "$work/torrens-owner"
-  isolated "$0" use "$2"
-  ;;
+build) deploy/owner-binary.sh "$work/torrens-owner" ;;
+alone) isolated "$0" use "$2" ;;
 use) use_alone "$2" ;;
 reproduce) reproduce ;;
 *) exit 2 ;;

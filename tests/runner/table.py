@@ -34,6 +34,10 @@ TESTS = f'{CARGO_TEST} --no-run --message-format=json-render-diagnostics >"$TARG
 DEBUG = "cargo build --bin torrens --test allocations"
 DIST = "cargo build --profile dist"
 MUTANTS = "tests/mutants.sh build"
+FUZZERS = "tests/fuzz/run.sh 0 0"
+TIMING = "cargo bench -p torrens-core --profile dist --bench timing --no-run"
+AARCH64 = "tests/platforms/aarch64.sh build"
+OWNER = "tests/platforms/owner.sh build"
 DEBUG_BINARY = '"$TARGET/debug/torrens"'
 DIST_BINARY = '"$TARGET/dist/torrens"'
 
@@ -235,16 +239,17 @@ _ROWS = (
     ),
     Row("proofs", "release", f"{PYTHON} proofs", ("tests/proofs", "tests/vectors"), "coq"),
     # Each of the remaining groups compiles the workspace in its own way.
-    Row("timing", "release", "make timing PROFILE=dist", (*CRATES, "Makefile")),
+    Row("timing", "release", "make timing PROFILE=dist", (*CRATES, "Makefile"), builds=(TIMING,)),
     mutants("planted", "planted"),
     mutants("fixed-1", "fixed '^[A-L]'"),
-    mutants("fixed-2", "fixed '^[^A-L]'"),
-    Row("fuzz", "release", "tests/fuzz/run.sh 20 $SEED", CRATES, builds=(TESTS,), seed=0),
-    platform("aarch64-golden", "aarch64.sh golden"),
-    platform("aarch64-quorum", f"aarch64.sh cluster {DEBUG_BINARY}", DEBUG),
+    mutants("fixed-2", "fixed '^[M-R]'"),
+    mutants("fixed-3", "fixed '^[^A-R]'"),
+    Row("fuzz", "release", "tests/fuzz/run.sh 20 $SEED", CRATES, builds=(TESTS, FUZZERS), seed=0),
+    platform("aarch64-golden", "aarch64.sh golden", f"{AARCH64}-golden"),
+    platform("aarch64-quorum", f"aarch64.sh cluster {DEBUG_BINARY}", DEBUG, AARCH64),
     platform("macos", "macos.sh"),
-    platform("owner-alone", f"owner.sh alone {DEBUG_BINARY}", DEBUG),
-    platform("owner-reproducible", "owner.sh reproduce"),
+    platform("owner-alone", f"owner.sh alone {DEBUG_BINARY}", DEBUG, OWNER),
+    platform("owner-reproducible", "owner.sh reproduce", OWNER),
 )
 
 
