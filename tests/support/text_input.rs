@@ -122,10 +122,8 @@ pub fn sheets(bytes: &[u8]) {
     for (owners, file) in [(bytes, &b""[..]), (&b"a.example"[..], bytes)] {
         let Ok(mut codes) = Codes::parse(file.to_vec().into()) else { continue };
         let rows = Owners::parse(owners).rows;
-        let keys: Vec<_> = rows
-            .iter()
-            .map(|row| codes.key_for_offer(row, &PublicKey([0; 32]), Digest::ZERO, Digest::ZERO))
-            .collect();
+        let keys: Vec<_> =
+            rows.iter().map(|row| codes.key_for_offer(row, &PublicKey([0; 32]), Digest::ZERO, Digest::ZERO)).collect();
         let saved = Codes::parse(codes.to_bytes()).unwrap();
         assert!(rows.iter().zip(keys).all(|(row, key)| saved.key_of(&row.title) == Some(key)));
     }
