@@ -163,7 +163,7 @@ class Runner(unittest.TestCase):
 
     def test_no_build_starts_beside_a_background_row(self) -> None:
         waiting = replace(row("b", "sleep 1"), waits=True, builds=("sleep 1; echo build >>trace",))
-        lint = Row("lint", "ci", "test -e trace", ("src",), background=True)
+        lint = Row("lint", "ci", "grep -q build trace", ("src",), background=True)
         self.rows = [lint, waiting, replace(row("c"), builds=("echo later >>trace",))]
         self.check("ci", 0, "build b later c")
 
