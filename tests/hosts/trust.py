@@ -122,10 +122,20 @@ class Scenario(Site):
 
     def failed_change_of_file_rolls_back(self) -> None:
         host = self.hosts[0]
-        host.run(f"{self.released_command()} --yes")
+        file = f"{DIRECTORY}/cluster.toml"
+        later = self.lab.json("trust", "show", "--cluster", self.cluster.file)["post_quantum_fingerprint"]
+        change = f"{self.command.replace(self.cluster.fingerprint(), later)} --yes"
+        host.run(f"{self.command} --yes && cp {file} /srv/earlier.toml")
         with blocked_dns(host):
-            host.fails(f"{self.command} --yes", "The changes were undone")
-        host.run("torrens trust update && torrens trust uninstall")
+            host.clear_caches()
+            host.fails(change, "The changes were undone")
+        self.expect(host, NAME, self.genuine)
+        host.run("torrens trust update")
+
+        # A kill between the writes of the record and of the file leaves the earlier file.
+        host.run(f"{change} && flock /run/torrens-trust.lock mv /srv/earlier.toml {file}")
+        host.fails("torrens trust update", "run `torrens trust install URL --fingerprint")
+        host.run(f"{change} && torrens trust update && torrens trust uninstall")
         self.check_restored(host)
 
     def killed_installation(self) -> None:

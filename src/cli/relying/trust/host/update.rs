@@ -58,7 +58,14 @@ impl Update {
                 Err(error) => warn(format!("{error:#}")),
             }
         }
-        let (cluster, cluster_file) = Source::new(CLUSTER).read(Some(&installation.fingerprint)).await?;
+        // A damaged file fails here, and so does an installation that was killed while it replaced the file.
+        let read = Source::new(CLUSTER).read(Some(&installation.fingerprint)).await;
+        let (cluster, cluster_file) = read.map_err(|(Failure::Usage(error) | Failure::NotConfirmed(error))| {
+            Failure::Usage(format!(
+                "{error}. To replace the file, run `torrens trust install URL --fingerprint FINGERPRINT` with the values \
+                 that the operators publish"
+            ))
+        })?;
         let state = WorkingCopy::new().map_err(failure)?;
         let repaired = state.publish().map_err(failure)?;
         let fetched = Offer::fetch(&state.client(cluster)?, &compat::search_domains(&settings)).await;
