@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use torrens_registry::limits::MAX_STEP_WITHOUT_GRANTS;
+
 use crate::support::eventually;
 use crate::support::manual::Page;
 use crate::support::process::{Process, Run};
@@ -86,6 +88,12 @@ impl Reader {
 
 fn section(page: &str, heading: &str) -> Page {
     Page::read(format!("docs/{page}.md")).section(heading)
+}
+
+#[test]
+fn the_bound_on_a_deeds_growth_names_the_largest_step() {
+    let bound = format!("6 × `history-per-day` + 8,650 × {} KiB", MAX_STEP_WITHOUT_GRANTS / 1024);
+    assert!(include_str!("../../docs/reference/zone-rules.md").contains(&bound), "{bound}");
 }
 
 #[test]
