@@ -26,6 +26,9 @@ impl Cluster {
             let (known, reached) = (self.decisions.len(), [operators, &faulty].concat());
             self.run_procedure(*rng.pick(operators).expect("there are operators"), &reached);
             if self.decisions.len() > known {
+                if faulty.is_empty() {
+                    self.authorize_until_quorum(operators);
+                }
                 let has_resumed = |it: &mut Self| operators.iter().all(|&id| it.has_rejoined(id));
                 if self.wait_or_block("the new epoch has started", operators, &mut faulty, has_resumed)? {
                     self.count("recovery decision");
@@ -43,6 +46,22 @@ impl Cluster {
         }
         self.violate("recovery", "the operators reach no decision".into());
         self.verdict()
+    }
+
+    /// A post-quantum replica applies a decision only on its own operator's authorization, which a restart voids. So the
+    /// remaining operators run the procedure too, but only as many as the new epoch needs.
+    fn authorize_until_quorum(&mut self, operators: &[ReplicaId]) {
+        if self.configuration().rosters.is_empty() {
+            return;
+        }
+        for &id in operators {
+            let applied = operators.iter().filter(|&&it| !self.node(it).lacks_decision);
+            let seats = applied.filter_map(|&it| self.replica(it)?.seat()).collect();
+            if self.node(id).lacks_decision && !self.epoch().public.committee.is_quorum(seats) {
+                self.count("decision authorized late");
+                self.run_procedure(id, operators);
+            }
+        }
     }
 
     fn run_procedure(&mut self, operator: ReplicaId, reached: &[ReplicaId]) {
