@@ -159,7 +159,11 @@ _ROWS = (
     lint("clippy", "cargo clippy --locked --all-targets -- -D warnings"),
     lint("stable-api", "python3 -B tests/compat/unreleased.py"),
     rust("engine", "ci", CODE, "torrens_engine ", "libraries "),
-    replace(rust("models", "ci", CODE, *MODELS), background=True),
+    *in_background(
+        rust("models", "ci", CODE, *MODELS),
+        rust("models-ca", "ci", CODE, "torrens_sim scenarios::authorities::"),
+        rust("models-slow-links", "ci", CODE, "torrens_sim tests::backpressure::"),
+    ),
     replace(rust("contracts", "ci", EVERYTHING, *main("compat::", "manual::", "reference::")), waits=True),
     Row("doctests", "ci", f"{CARGO_TEST} --doc --no-fail-fast", DOCS, builds=(TESTS,)),
     simulate("short", "ci", DEBUG, 0, "--seeds 100"),
@@ -209,14 +213,17 @@ _ROWS = (
     *(lab(f"drills-{name}", "release", DEBUG, f"drills '^({it})[.]'") for name, it in DRILLS.items()),
     *(lab(f"decade-{it}", "release", DEBUG, "drills.decade --seed $SEED", seed=it) for it in range(3)),
     *(lab(f"adoption-{it}", "release", DEBUG, f"drills.adoption {it}") for it in ("unsigned", "signed")),
+    # Beside the containers, these would exceed their limit on a slow machine.
+    long("sim", CRATES, "torrens_sim "),
+    long("sim-faults", CRATES, "torrens_sim tests::"),
+    long("sim-slow-links", CRATES, "torrens_sim tests::backpressure::"),
+    long("sim-epochs", CRATES, "torrens_sim tests::epochs::"),
+    long("sim-absences", CRATES, "torrens_sim tests::epochs::a_member_", "torrens_sim tests::epochs::restores::"),
+    long("sim-post-quantum", CRATES, "torrens_sim tests::epochs::post_quantum::"),
+    long("sim-ca", CRATES, "torrens_sim scenarios::authorities::"),
+    long("sim-zones", CRATES, "torrens_sim scenarios::large_changes::", "torrens_sim scenarios::zone"),
     # These rows use the processor time that the containers leave.
     *in_background(
-        long("sim", CRATES, "torrens_sim "),
-        long("sim-faults", CRATES, "torrens_sim tests::"),
-        long("sim-epochs", CRATES, "torrens_sim tests::epochs::"),
-        long("sim-post-quantum", CRATES, "torrens_sim tests::epochs::post_quantum::"),
-        long("sim-ca", CRATES, "torrens_sim scenarios::authorities::"),
-        long("sim-zones", CRATES, "torrens_sim scenarios::large_changes::", "torrens_sim scenarios::zone"),
         # Only a debug build checks reloaded state and presignatures.
         simulate("debug", "release", DEBUG, 100, "--seeds 100"),
         *(simulate(f"epochs-{it}", "release", DEBUG, it, "--epochs --seeds 8") for it in (2, 10)),
