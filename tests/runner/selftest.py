@@ -222,8 +222,8 @@ class Table(unittest.TestCase):
     def test_rows_are_well_formed(self) -> None:
         names = [it.name for it in table.ROWS]
         self.assertEqual(len({*names, *TIERS}), len(names) + len(TIERS))
+        self.assertEqual([it.name for it in table.ROWS if it.minutes > 30], ["wear-one-epoch"])
         for it in table.ROWS:
-            self.assertLessEqual(it.minutes, 30)
             self.assertEqual("$SEED" in it.command, it.seed is not None, it.name)
             self.assertRegex(Path(".ci/setup").read_text(), rf"\n{it.tools}\)")
             for binary, build in ((table.DEBUG_BINARY, table.DEBUG), (table.DIST_BINARY, table.DIST)):

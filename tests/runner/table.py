@@ -207,7 +207,8 @@ _ROWS = (
     ),
     *(upgrade(f"upgrade-{it}", "release", DIST, it) for it in RELEASES),
     *(lab(f"chaos-{it}", "release", DIST, CHAOS, seed=it) for it in (0, 2)),
-    lab("wear-one-epoch", "release", DIST, WEAR),
+    # One process must run for 130,000 rounds, so this row cannot be split.
+    replace(lab("wear-one-epoch", "release", DIST, WEAR), minutes=75),
     lab("wear-short-epochs", "release", DIST, f"{WEAR} --epochs"),
     # The drills need the hooks of a debug build.
     *(lab(f"drills-{name}", "release", DEBUG, f"drills '^({it})[.]'") for name, it in DRILLS.items()),
